@@ -108,7 +108,7 @@ impl Template {
         }
         let nodes: Vec<_> = resources.iter().map(|each| (each.logical_id.as_str(), &each.dependencies)).collect();
         let ordered = order::sort("Resources", &nodes)?.into_iter().map(|index| resources[index].clone());
-        let resources = postpone_deployments(ordered.collect());
+        let resources = schedule(ordered.collect());
         Ok(Self { document: document.clone(), inputs, conditions, resources, imports, stack_outputs })
     }
 
@@ -199,18 +199,22 @@ impl Template {
     }
 }
 
-/// Moves deployments, and the resources that depend on them, to the end.
+/// Sorts resources, which follow their dependencies already, by the time at which CloudFormation would start them.
 ///
-/// A deployment copies its API. CloudFormation creates resources in parallel, so templates work there although their deployment's
-/// `DependsOn` omits some routes or responses.
-fn postpone_deployments(mut resources: Vec<Resource>) -> Vec<Resource> {
-    let mut rounds = BTreeMap::new();
+/// CloudFormation creates resources in parallel, so templates work there although they omit dependencies. A resource therefore follows all
+/// those with a shorter chain of dependencies. Models, which methods and routes use by name, come first among equals. A deployment copies
+/// its API, so it moves to the end with the resources that depend on it.
+fn schedule(mut resources: Vec<Resource>) -> Vec<Resource> {
+    let mut starts = BTreeMap::<String, (usize, usize)>::new();
     for resource in &resources {
-        let earliest = resource.dependencies.iter().filter_map(|id| rounds.get(id).copied()).max().unwrap_or(0);
-        let round: usize = earliest + usize::from(resource.resource_type.ends_with("::Deployment"));
-        rounds.insert(resource.logical_id.clone(), round);
+        let (round, depth) =
+            resource.dependencies.iter().filter_map(|id| starts.get(id).copied()).max().unwrap_or_default();
+        let round = round + usize::from(resource.resource_type.ends_with("::Deployment"));
+        starts.insert(resource.logical_id.clone(), (round, depth + 1));
     }
-    resources.sort_by_key(|resource| rounds.get(&resource.logical_id).copied());
+    resources.sort_by_key(|resource| {
+        (starts.get(&resource.logical_id).copied(), !resource.resource_type.ends_with("::Model"))
+    });
     resources
 }
 

@@ -154,6 +154,20 @@ Outputs:
 }
 
 #[test]
+fn a_resource_follows_those_with_a_shorter_chain_of_dependencies() {
+    let text = "Resources:
+  Route: {Type: T, DependsOn: [Api, Mock]}
+  Mock: {Type: T, DependsOn: Api}
+  Validator: {Type: T, DependsOn: Api}
+  Note: {Type: 'AWS::ApiGatewayV2::Model', DependsOn: Api}
+  Api: {Type: T}
+  Logs: {Type: T}";
+    let template = load(text).unwrap();
+    let order: Vec<_> = template.resources().iter().map(|resource| &resource.logical_id).collect();
+    assert_eq!(order, ["Api", "Logs", "Note", "Mock", "Validator", "Route"]);
+}
+
+#[test]
 fn a_deployment_follows_the_routes_that_it_does_not_name() {
     let text = "Resources:
   Stage: {Type: T, DependsOn: Deployment}

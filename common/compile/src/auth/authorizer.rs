@@ -236,11 +236,13 @@ impl StagedKind {
                 shown.clone(),
                 Box::new(function.resolve(variables, cluster.functions, cluster.credentials)?),
             ),
-            Self::Jwt(rules) => AuthorizerMechanism::Jwt(Arc::clone(rules)),
+            Self::Jwt(rules) => AuthorizerMechanism::Jwt(Arc::new(
+                rules.with_issuers(|url| cluster.pools.emulated(url, cluster.credentials)),
+            )),
             Self::Pools(arns, audience) => {
                 let issuers = arns.iter().map(|arn| {
                     let wrong = |message| Diagnostic::error("invalid-user-pool", "providerARNs", message);
-                    cluster.pools.issuer(arn).map_err(wrong)
+                    cluster.pools.issuer(arn, cluster.credentials).map_err(wrong)
                 });
                 let issuers = issuers.collect::<Result<_, _>>()?;
                 AuthorizerMechanism::Issuers(TokenIssuers { issuers, audience: audience.clone() })

@@ -61,6 +61,15 @@ impl JwtRules {
         Some(Self { algorithms: configuration.default_algorithms.clone().into(), issuers: issuers.into() })
     }
 
+    /// Returns a copy that fetches an issuer's keys from its `replacement`, if it has one.
+    pub(crate) fn with_issuers(&self, replacement: impl Fn(&str) -> Option<Issuer>) -> Self {
+        let issuers = self.issuers.iter().map(|trusted| TrustedIssuer {
+            issuer: replacement(&trusted.issuer.url).map_or_else(|| Arc::clone(&trusted.issuer), Arc::new),
+            settings: trusted.settings.clone(),
+        });
+        Self { algorithms: self.algorithms.clone(), issuers: issuers.collect() }
+    }
+
     /// Returns the URLs of the trusted issuers, exactly as their tokens have them.
     pub fn issuer_names(&self) -> impl Iterator<Item = &str> {
         self.issuers.iter().map(|trusted| trusted.settings.issuer.as_str())

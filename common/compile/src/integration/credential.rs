@@ -224,6 +224,11 @@ impl Credentials {
         self.by_name.get(name).filter(|_| self.scope.includes(Table::Credential, name)).cloned()
     }
 
+    /// Returns the default credential, even to an owner who may not sign with it.
+    pub(crate) fn cluster_default(&self) -> Option<&CompiledCredential> {
+        self.default.as_deref()
+    }
+
     /// Returns the credential of this name.
     pub fn get(&self, name: &str) -> Option<Arc<CompiledCredential>> {
         self.visible(name)?

@@ -1,5 +1,7 @@
 //! Validates the account document, which holds cluster-wide settings.
 
+pub mod stack_types;
+
 use sluice_proto::model::Account;
 
 use super::{
@@ -17,7 +19,7 @@ use crate::{
 /// The longest region name: it must fit into a DNS label.
 const REGION_BYTES_MAX: usize = 63;
 const ADDITIONAL_IDS_MAX: usize = 100;
-/// The valid values of `stackResourceTypes`.
+/// The values of `stackResourceTypes` that are valid below feature level 4.
 pub const STACK_RESOURCE_TYPES: [&str; 5] = [
     "AWS::DynamoDB::Table",
     "AWS::S3::Bucket",
@@ -55,7 +57,9 @@ pub fn check(account: &Account) -> Diagnostics {
     check_region(account.region.as_deref(), &mut checker);
     check_relay(account, &mut checker);
     for (index, name) in account.stack_resource_types.iter().enumerate() {
-        checker.one_of(&format!("stackResourceTypes[{index}]"), name, &STACK_RESOURCE_TYPES);
+        if let Some(problem) = stack_types::pattern_problem(name) {
+            checker.error("unknown-value", format!("stackResourceTypes[{index}]"), problem);
+        }
     }
     super::layer::check_mappings(&account.layer_mappings, &mut checker);
     if let Some(throttle) = &account.throttle_settings {

@@ -88,6 +88,12 @@ pub(super) fn is_service(signing_name: &str) -> bool {
     TABLE.apis.iter().any(|api| api.signing_name == signing_name)
 }
 
+/// Returns the signing name that equals `name` apart from hyphens and letter case.
+pub(super) fn signing_name(name: &str) -> Option<&'static str> {
+    let name = name.replace('-', "");
+    TABLE.apis.iter().map(|api| api.signing_name).find(|known| known.replace('-', "").eq_ignore_ascii_case(&name))
+}
+
 /// Returns whether IAM or STS has an action of this name.
 pub(super) fn is_identity_action(name: &str) -> bool {
     TABLE.identity_actions.iter().any(|action| action.eq_ignore_ascii_case(name))

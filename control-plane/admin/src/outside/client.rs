@@ -11,6 +11,7 @@ use sluice_http_client::ByteStream;
 use sluice_plan::error::Reason;
 
 use super::{
+    apis,
     destination::{self, RELAYED},
     error::{OutsideError, rejected},
     gate::Gate,
@@ -141,12 +142,45 @@ impl OutsideClient {
     /// # Errors
     /// `Denied`.
     pub fn check_actions(&self, region: &str, actions: Vec<(String, String)>) -> Result<(), OutsideError> {
-        let rows: Vec<_> =
-            actions.iter().map(|(action, resource)| format!("{action} on {resource} in {region}")).collect();
         let actions = actions
             .into_iter()
             .map(|(action, resource)| OutsideAction::new(Name::Exact(action), Name::Exact(resource)));
-        let authorized = self.gate.authorize(&self.call, region, &actions.collect::<Vec<_>>());
+        self.check(region, &actions.collect::<Vec<_>>())
+    }
+
+    /// Checks that the caller may perform every action of a service on every resource, as for a relayed call whose operation is unknown.
+    /// `service` is a signing name, in any letter case and with or without hyphens. An unknown one needs the actions of all services.
+    ///
+    /// # Errors
+    /// `Denied`.
+    pub fn check_service(&self, region: &str, service: &str) -> Result<(), OutsideError> {
+        let (action, resource) = match apis::signing_name(service) {
+            Some(service) => (format!("{service}:"), format!("arn:aws:{service}:::")),
+            None => Default::default(),
+        };
+        self.check(region, &[OutsideAction::new(Name::Prefix(action), Name::Prefix(resource))])
+    }
+
+    /// Checks that the caller may pass a role. Anything but a role's ARN, such as an instance profile, could stand for any role.
+    ///
+    /// # Errors
+    /// `Denied`.
+    pub fn check_role(&self, region: &str, role: &str) -> Result<(), OutsideError> {
+        let path = role
+            .strip_prefix("arn:")
+            .and_then(|arn| arn.splitn(5, ':').nth(4))
+            .filter(|path| path.starts_with("role/"));
+        let resource = match path {
+            Some(path) => Name::Exact(format!("arn:aws:iam:::{path}")),
+            None => Name::Prefix("arn:aws:iam:::role/".to_owned()),
+        };
+        self.check(region, &[OutsideAction::new(Name::Exact("iam:PassRole".to_owned()), resource)])
+    }
+
+    fn check(&self, region: &str, actions: &[OutsideAction]) -> Result<(), OutsideError> {
+        let rows: Vec<_> =
+            actions.iter().map(|one| format!("{} on {} in {region}", one.action, one.resource)).collect();
+        let authorized = self.gate.authorize(&self.call, region, actions);
         Ok(authorized.inspect_err(|_| self.gate.audit_rejection(&self.call, &rows, Reason::Denied))?)
     }
 

@@ -15,7 +15,7 @@ use super::{
 };
 use crate::access::call::leave_by;
 
-/// The timeout of one call with a query. A stack notices a cancellation only between calls.
+/// The timeout of one call for a stack's resource. A stack notices a cancellation only between calls.
 const QUERY_TIMEOUT: std::time::Duration = std::time::Duration::from_secs(20);
 /// The size limit of a JSON or error response. A secret has at most 64 KiB before it is escaped.
 pub(super) const DOCUMENT_BYTES_MAX: usize = 512 << 10;
@@ -92,6 +92,20 @@ impl OutsideClient {
         let value =
             value.ok_or_else(|| OutsideError::Invalid(format!("SSM returned no value for the parameter {name}")))?;
         Ok(OutsideParameter { value: value.to_owned(), is_secure: output["Parameter"]["Type"] == "SecureString" })
+    }
+
+    /// Calls an operation of the JSON protocol. `target` is the value of `X-Amz-Target`. Only reads are repeated after a temporary error.
+    ///
+    /// # Errors
+    /// The call is not allowed or fails.
+    pub async fn call_operation(&self, service: &str, target: &str, input: &Value) -> Result<Value, OutsideError> {
+        let attempt = || async {
+            timeout(QUERY_TIMEOUT, self.call_json(service, target, "", input))
+                .await
+                .map_err(|_| self.timed_out(service))?
+        };
+        let is_read = [".Describe", ".Get", ".List"].iter().any(|verb| target.contains(verb));
+        if is_read { retrying(attempt).await } else { attempt().await }
     }
 
     /// Posts a form of the query protocol. Returns the name and text of each element of the response.

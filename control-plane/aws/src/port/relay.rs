@@ -2,7 +2,9 @@
 
 use axum::body::Body;
 use http::{HeaderMap, HeaderValue, Request, Response, StatusCode, header};
+use serde::Deserialize;
 use sluice_admin::{AdminChannel, ClientCredential, OutsideBody, OutsideError};
+use sluice_model::check::account::stack_types::{TypeClass, classify};
 use tonic::Status;
 
 use super::{Exchange, ManagementApi, upload::UploadOutcome};
@@ -43,6 +45,9 @@ impl ManagementApi {
         } else if exchange.head.headers.contains_key(header::AUTHORIZATION) {
             self.check_origin(exchange, None)?;
             let (body, identity) = self.authenticate(exchange, Some(OPERATION)).await?;
+            if service == "cloudcontrolapi" {
+                check_cloud_control(&exchange.head.headers, &body)?;
+            }
             (Request::from_parts(exchange.head.clone(), OutsideBody::Buffered(body)), identity)
         } else {
             return Err(AwsError::unknown_operation("a presigned URL of an outside service other than S3"));
@@ -77,6 +82,30 @@ impl ManagementApi {
         *response.headers_mut() = response_headers(&head.headers);
         Ok(response)
     }
+}
+
+/// Rejects a request of the Cloud Control API for a type of Sluice's own services. The outside service would describe other objects.
+fn check_cloud_control(headers: &HeaderMap, body: &[u8]) -> Result<(), AwsError> {
+    #[derive(Deserialize)]
+    #[serde(rename_all = "PascalCase")]
+    struct Input {
+        type_name: String,
+    }
+    let Ok(Input { type_name }) = serde_json::from_slice(body) else { return Ok(()) };
+    if classify(&type_name) != TypeClass::Own {
+        return Ok(());
+    }
+    // `sam list endpoints` looks for the URL of each function, and accepts only this error.
+    let is_read = headers.get("x-amz-target").is_some_and(|target| target == "CloudApiService.GetResource");
+    let (code, message) = if is_read && type_name == "AWS::Lambda::Url" {
+        ("ResourceNotFoundException", "Sluice has no function URLs")
+    } else {
+        (
+            "UnsupportedActionException",
+            "Sluice does not relay Cloud Control for the types of its own services; use the service's API",
+        )
+    };
+    Err(AwsError::new(StatusCode::BAD_REQUEST, code, message))
 }
 
 fn response_headers(received: &HeaderMap) -> HeaderMap {

@@ -57,6 +57,7 @@ pub(crate) struct Context {
     stack: Arc<Stack>,
     lease: String,
     owner: StackOwner,
+    type_name: String,
     step: Arc<StackStep>,
     account: AwsAccount,
     cluster_account: AwsAccount,
@@ -83,6 +84,7 @@ impl Context {
             lease: lease.to_owned(),
             step: Arc::new(StackStep::new(owner.clone(), lease, table, instance.row_key.clone())),
             owner,
+            type_name: instance.resource_type.clone(),
             account: state.account(Some(&stack.region)),
             cluster_account: state.account(None),
             key: state.0.key().clone(),
@@ -168,6 +170,10 @@ impl Context {
 
     pub(crate) fn logical_id(&self) -> &str {
         &self.owner.logical_id
+    }
+
+    pub(super) fn type_name(&self) -> &str {
+        &self.type_name
     }
 
     pub(crate) fn is_rollback(&self) -> bool {

@@ -24,14 +24,14 @@ use crate::error::Result;
 
 /// CloudFormation's limit for a whole template.
 const REFERENCES_MAX: usize = 60;
-/// The attribute of an access key.
-const SECRET_ATTRIBUTE: &str = "SecretAccessKey";
+/// The attributes of an access key and of a user pool client.
+const SECRET_ATTRIBUTES: [&str; 2] = ["SecretAccessKey", "ClientSecret"];
 
 pub(super) fn find_type(name: &str, logical_id: &str, is_mapped: bool) -> Option<&'static dyn ResourceType> {
     if is_mapped {
-        return outside::find(name).map(|_| &outside::Mapped as &dyn ResourceType);
+        return outside::can_map(name).then_some(&outside::Mapped as &dyn ResourceType);
     }
-    resources::find(name, logical_id).or_else(|| Some(outside::find(name)? as &dyn ResourceType))
+    resources::find(name, logical_id).or_else(|| outside::find(name, logical_id))
 }
 
 pub(super) fn inputs(document: &Value, stack: &Stack, version: &Version, account: &AwsAccount) -> Result<Inputs> {
@@ -92,7 +92,7 @@ impl Values for KnownValues {
     }
 
     fn attribute_sensitivity(&self, logical_id: &str, name: &str) -> Sensitivity {
-        if name == SECRET_ATTRIBUTE {
+        if SECRET_ATTRIBUTES.contains(&name) {
             return Sensitivity::Secret;
         }
         self.repeated_properties.get(&(logical_id.to_owned(), name.to_owned())).copied().unwrap_or_default()
@@ -145,8 +145,10 @@ impl Evaluation {
 
     /// Returns the settings of a resource with the evaluated `properties`. Dynamic references are not resolved yet.
     pub(super) fn settings(&self, resource: &Resource, properties: Properties) -> Result<Settings> {
-        let declared =
-            outside::mapping(resource).map_or(properties, |mapping| mapping.as_object().cloned().unwrap_or_default());
+        let declared = match outside::mapping(resource) {
+            Some(mapping) => mapping.as_object().cloned().unwrap_or_default(),
+            None => outside::with_stack_settings(resource, properties),
+        };
         let (mut secrets, marks) = (Secrets::default(), self.marks(resource)?);
         // `Settings::resolve` adds the values of dynamic references.
         secrets.extend(marks.values().flat_map(strings).filter(|text| !text.contains(START)));

@@ -11,12 +11,14 @@ use sluice_cloudformation::{
     self as cloudformation, Dialect, Inputs, Marks, Resource, Sensitivity, TEMPLATE_BYTES_MAX,
 };
 use sluice_model::{AwsAccount, Diagnostics, dynamic_reference};
+use sluice_plan::planner::unmapped_layer;
 use tonic::Status;
 
 use super::{
     errors::{invalid, rejection, reworded, template_error},
     evaluation::{self, Evaluation, find_type},
-    outputs, outside,
+    outputs,
+    outside::{self, OwnFunctions},
     preview::Preview,
     record::{Change, ChangeAction, Definition, Instance, ParameterValue, Settings, Stack, Version},
     resource_type::ResourceType,
@@ -102,13 +104,14 @@ pub(super) async fn plan(admin: &AdminClient, caller: &StackCaller, stack: &Stac
         let (gateway, state) = (Gateway::find(admin).await?, State::read_as(caller).await?.within(stack));
         let mut preview = Preview::new(&client, &state, stack, version.secrets()).await?;
         let stack = stack.clone();
-        let (plan, preview) = blocking(move || {
+        let (plan, preview, state) = blocking(move || {
             let evaluation = Evaluation::new(&state, &stack, &version, processed)?;
-            check(&state, &evaluation, &version, allowed_types.as_deref())?;
-            Ok((compare(&state, &stack, evaluation, version, (text, dialect), &gateway, &mut preview)?, preview))
+            preview.functions = OwnFunctions::new(&evaluation, account);
+            check((&state, &stack), &evaluation, &version, allowed_types.as_deref(), &preview.functions)?;
+            Ok((compare(&state, &stack, evaluation, version, (text, dialect), &gateway, &mut preview)?, preview, state))
         })
         .await?;
-        preview.check_sizes(&client).await.map(|()| plan)
+        preview.check_outside(&client, &state).await.map(|()| plan)
     });
     planned.await.map_err(|error| reworded(error, |text| secrets.redact(text)))
 }
@@ -224,9 +227,16 @@ pub(super) fn missing_capability(name: &str) -> crate::error::OperationError {
 }
 
 /// Reports everything in a template that Sluice or the request does not allow.
-fn check(state: &State, evaluation: &Evaluation, version: &Version, allowed_types: Option<&[String]>) -> Result<()> {
-    let (mut problems, account, mut needed) = (Diagnostics::new(), state.settings(), None);
-    let without_relay = state.team().filter(|team| !team.allow_relay()).map(|team| team.name);
+fn check(
+    (state, stack): (&State, &Stack),
+    evaluation: &Evaluation,
+    version: &Version,
+    allowed_types: Option<&[String]>,
+    functions: &OwnFunctions,
+) -> Result<()> {
+    let (mut problems, mut needed) = (Diagnostics::new(), None);
+    let deployed =
+        state.definition(stack, &stack.version.definition)?.filter(|_| stack.version.parameters == version.parameters);
     for resource in evaluation.template.resources() {
         let (name, id, is_mapped) =
             (resource.resource_type.as_str(), &resource.logical_id, outside::mapping(resource).is_some());
@@ -246,13 +256,12 @@ fn check(state: &State, evaluation: &Evaluation, version: &Version, allowed_type
             report("", if reason.contains(name) { reason } else { format!("{name}: {reason}") });
             continue;
         };
-        if (is_mapped || resources::find(name, id).is_none())
-            && let Err(problem) = outside::check_allowed(&account, name)
-        {
-            report("", problem);
-        }
-        if let Some(team) = without_relay.as_ref().filter(|_| !is_mapped && resources::find(name, id).is_none()) {
-            report("", format!("{name} belongs to an outside service, and team {team} may not use the relay"));
+        outside::obstacles(state, resource).into_iter().for_each(|problem| report("", problem));
+        // A resource that is deployed already must not block the updates of others.
+        if deployed.as_ref().is_none_or(|old| old.processed["Resources"][id] != evaluation.document["Resources"][id]) {
+            for (path, problem) in unreachable_objects(state, evaluation, resource, functions) {
+                report(&format!(".Properties.{path}"), problem);
+            }
         }
         let settings = evaluation.settings(resource, resource.preview.clone())?;
         let section = evaluation::section(resource);
@@ -280,6 +289,25 @@ fn check(state: &State, evaluation: &Evaluation, version: &Version, allowed_type
     let missing =
         needed.filter(|needed| !version.capabilities.iter().any(|given| given == needed || given == NAMED_IAM));
     missing.map_or(Ok(()), |name| Err(missing_capability(name)))
+}
+
+/// Returns the functions that an outside resource cannot invoke, or the layers that a function cannot get.
+fn unreachable_objects(
+    state: &State,
+    evaluation: &Evaluation,
+    resource: &Resource,
+    functions: &OwnFunctions,
+) -> BTreeSet<(String, String)> {
+    if outside::is_created_outside(resource) {
+        return functions.problems(state, &functions.properties(evaluation, resource));
+    }
+    let layers = resource.preview.get("Layers").filter(|_| resource.resource_type == "AWS::Lambda::Function");
+    let arns = layers
+        .into_iter()
+        .flat_map(secrets::strings)
+        .filter(|arn| arn.starts_with("arn:") && !arn.contains(dynamic_reference::START));
+    let errors = arns.filter_map(|arn| state.0.read(|view| unmapped_layer(view, arn)));
+    errors.map(|error| ("Layers".to_owned(), format!("{}; {}", error.message, error.hint))).collect()
 }
 
 /// Returns the invalid dynamic references of a resource, and the names that use a secret.

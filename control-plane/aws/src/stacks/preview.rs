@@ -10,12 +10,11 @@ use sluice_model::{Diagnostics, level};
 use super::{
     errors::template_error,
     evaluation::{Evaluation, find_type},
-    outside::{self, OutsideType},
+    outside::{self, OwnFunctions},
     plan::change_to,
     record::{Change, ChangeAction, ChangeDetails, Instance, Settings, Stack},
     references::LatestParameters,
     resource_type::Properties,
-    resources,
     secrets::Secrets,
     store::State,
 };
@@ -30,8 +29,9 @@ const SHORT_VALUE_BYTES_MAX: usize = 100;
 pub(super) struct Preview {
     /// The properties whose `ssm` references have new values, by logical ID.
     outdated: BTreeMap<String, BTreeSet<String>>,
-    /// The outside resources to create or update, with their logical IDs.
-    outside: Vec<(String, &'static OutsideType, Properties)>,
+    /// The outside resources to create or update, with their logical IDs and types.
+    outside: Vec<(String, String, Properties)>,
+    pub(super) functions: OwnFunctions,
     secrets: Secrets,
     stores_details: bool,
     value_bytes: usize,
@@ -51,7 +51,14 @@ impl Preview {
         }
         secrets.extend(stack.version.secrets().iter());
         let stores_details = state.0.read(|view| view.level()) >= level::FOURTH;
-        Ok(Self { outdated, outside: Vec::new(), secrets, stores_details, value_bytes: 0 })
+        Ok(Self {
+            outdated,
+            outside: Vec::new(),
+            functions: OwnFunctions::default(),
+            secrets,
+            stores_details,
+            value_bytes: 0,
+        })
     }
 
     /// Completes the `direct` changes, which assume that attributes stay the same. Removes the values that may change from `evaluation`.
@@ -80,10 +87,16 @@ impl Preview {
             }
             let Some(mut change) = change else { continue };
             if current.is_none() || !change.properties.is_empty() {
-                let is_managed = outside::mapping(resource).is_none() && resources::find(type_name, id).is_none();
-                let outside_type = outside::find(type_name).filter(|_| is_managed);
-                self.outside.extend(outside_type.map(|found| (id.clone(), found, settings.declared.clone())));
-                if change.is_replacement() {
+                if outside::is_created_outside(resource) {
+                    let mut properties = settings.declared.clone();
+                    properties.extend(
+                        self.functions.properties(evaluation, resource).shift_remove_entry("DefinitionSubstitutions"),
+                    );
+                    self.outside.push((id.clone(), type_name.to_owned(), properties));
+                }
+                if change.is_replacement()
+                    || change.properties.keys().any(|name| outside::may_replace(type_name, id, name))
+                {
                     evaluation.values.resources.remove(id);
                 } else if let Some(physical) = evaluation.values.resources.get_mut(id) {
                     physical.attributes.retain(|name, _| is_identifier(name));
@@ -99,11 +112,11 @@ impl Preview {
         Ok(changes)
     }
 
-    /// Rejects the outside resources that are too large.
-    pub(super) async fn check_sizes(self, client: &OutsideClient) -> Result<()> {
+    /// Checks the templates of the outside stacks.
+    pub(super) async fn check_outside(self, client: &OutsideClient, state: &State) -> Result<()> {
         let mut problems = Diagnostics::new();
-        for (id, outside_type, properties) in self.outside {
-            if let Some(problem) = outside_type.size_problem(client, properties).await {
+        for (id, type_name, properties) in self.outside {
+            for problem in outside::template_problems((client, state), &self.functions, &type_name, properties).await {
                 problems.error("unsupported", format!("Resources.{id}"), problem);
             }
         }

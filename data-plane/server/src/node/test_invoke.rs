@@ -244,9 +244,9 @@ fn compiled(shared: &Shared, stage: &Stage, entries: Vec<TestEntry>, rows: &[Row
     if let Some(account) = served.as_ref().map(|served| served.snapshot.aws_account()) {
         // The account's limits do not apply to tests.
         let sent = rows.iter().find(|row| row.table() == Table::Account);
-        let Account { user_pools, default_credential, .. } =
+        let Account { user_pools, default_credential, stack_resource_types, .. } =
             sent.and_then(|row| Account::decode(&*row.value).ok()).unwrap_or_default();
-        let account = Account { user_pools, default_credential, ..account.to_document() };
+        let account = Account { user_pools, default_credential, stack_resource_types, ..account.to_document() };
         found.put(Table::Account, ACCOUNT_ID.as_bytes(), account.encode_to_vec());
     }
     // The lookup key is needed to decrypt backend credentials.

@@ -3,6 +3,7 @@
 use serde_json::{Value, json};
 
 use crate::stacks::{
+    outside,
     record::{Change, ChangeAction, ChangeDetails},
     resource_type::Properties,
 };
@@ -18,8 +19,14 @@ pub(super) fn render_change(change: &Change, detail: Detail) -> Value {
     let no_details = ChangeDetails::default();
     let ChangeDetails { dynamic, before, after } = change.details.as_ref().unwrap_or(&no_details);
     let [before, after] = [before, after].map(|values| values.as_ref().filter(|_| detail == Detail::Values));
+    let may_replace = |name: &String| outside::may_replace(&change.resource_type, &change.logical_id, name);
     let details = change.properties.iter().map(|(name, replaces)| {
-        let mut target = json!({"Attribute": "Properties", "Name": name, "RequiresRecreation": if *replaces { "Always" } else { "Never" }});
+        let recreation = match (*replaces, may_replace(name)) {
+            (true, _) => "Always",
+            (false, true) => "Conditionally",
+            (false, false) => "Never",
+        };
+        let mut target = json!({"Attribute": "Properties", "Name": name, "RequiresRecreation": recreation});
         if let Some((before, after)) = before.zip(after) {
             add_values(&mut target, name, before, after);
         }
@@ -33,7 +40,7 @@ pub(super) fn render_change(change: &Change, detail: Detail) -> Value {
         json!({"Target": target, "Evaluation": evaluation, "ChangeSource": source, "CausingEntity": entity})
     });
     let is_certain = change.properties.iter().any(|(name, replaces)| *replaces && !dynamic.contains_key(name));
-    let replacement = match (is_certain, change.is_replacement()) {
+    let replacement = match (is_certain, change.is_replacement() || change.properties.keys().any(may_replace)) {
         (true, _) => "True",
         (false, true) => "Conditional",
         (false, false) => "False",

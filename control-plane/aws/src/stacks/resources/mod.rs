@@ -19,7 +19,10 @@ mod step;
 mod usage;
 mod waf;
 
-use sluice_model::nearest::nearest;
+use sluice_model::{
+    check::account::stack_types::{TypeClass, classify},
+    nearest::nearest,
+};
 
 use self::row::Row;
 use super::resource_type::ResourceType;
@@ -39,16 +42,10 @@ const TABLES: &[&[Row]] = &[
 ];
 
 /// Prefixes of unsupported types, and their remedies.
-const REMEDIES: [(&str, &str); 9] = [
+const REMEDIES: &[(&str, &str)] = &[
     ("Custom:: AWS::CloudFormation::CustomResource", "custom resources do not run; do their work outside the stack"),
     ("AWS::CloudFormation::Stack", "deploy a nested stack by itself, and use exports"),
-    ("AWS::Events::Rule AWS::Scheduler::", "create it outside the stack; it can call an API, but not a function"),
     ("AWS::Lambda::Url", "use an HTTP API with the function as its Target"),
-    (
-        "AWS::EC2:: AWS::ElasticLoadBalancing",
-        "there are no VPCs; map a VPC link to its backends with `sluice vpc-link map`",
-    ),
-    ("AWS::Route53::", "point the name at the data nodes in your own DNS"),
     ("AWS::IAM::Group AWS::IAM::User", shape::USER_POLICY_REMEDY),
     (
         "AWS::ApiGateway::DomainName AWS::ApiGateway::BasePathMapping",
@@ -71,12 +68,15 @@ pub(crate) fn find(type_name: &str, logical_id: &str) -> Option<&'static dyn Res
 pub(crate) fn unsupported(type_name: &str) -> String {
     let name = type_name.trim_start_matches("AWS::");
     let known = REMEDIES.iter().find(|(prefixes, _)| prefixes.split(' ').any(|prefix| type_name.starts_with(prefix)));
-    let near =
-        nearest(name, rows().map(|row| row.name)).filter(|near| *near != name && near.len().abs_diff(name.len()) < 2);
+    let suggestions = rows().map(|row| row.name).filter(|name| bootstrap::allows(name, ""));
+    let near = nearest(name, suggestions).filter(|near| *near != name && near.len().abs_diff(name.len()) < 2);
     let remedy = match (known, near) {
         (Some((_, remedy)), _) => (*remedy).to_owned(),
+        _ if classify(type_name) == TypeClass::Privileged => {
+            "it could give the stack all rights of the default credential; create it separately, and map it in Metadata.Sluice.Existing".to_owned()
+        }
         (None, Some(near)) => format!("remove it, or did you mean AWS::{near}?"),
-        (None, None) => "create it outside the stack, and pass its name as a parameter".to_owned(),
+        (None, None) => "remove it, because Sluice has no such object and cannot use an outside one".to_owned(),
     };
     format!("Sluice does not support the type {type_name}: {remedy}")
 }

@@ -224,7 +224,7 @@ impl Run {
         // An update without effect needs no rollback, which would fail as well if the caller lacks the permission.
         let may_have_effect = error.is_transient()
             || self.has_receipt(&instance)?
-            || (outside::find(&instance.resource_type).is_some() && !error.is_denied());
+            || (outside::find(&instance.resource_type, &instance.logical_id).is_some() && !error.is_denied());
         if is_untouched && !may_have_effect {
             instance.attempt = None;
         }

@@ -22,6 +22,8 @@ use crate::{
     planner::{OperationPlan, Planner, checked, planned},
 };
 
+const NOT_MAPPED: &str = "layer-not-mapped";
+
 impl Planner<'_> {
     /// Creates or replaces a layer with all its versions.
     pub(crate) fn put_layer(&mut self, mut layer: Layer, expected: Option<u64>) -> Result<OperationPlan, AdminError> {
@@ -97,6 +99,11 @@ fn select(view: &StateView, layer: &FunctionLayer, before: &Function) -> Result<
     find_version(view, &layer.arn).or_else(|error| stored.into_iter().next().or(exported).ok_or(error))
 }
 
+/// Returns the error for a layer of another account that is not mapped to a local one.
+pub fn unmapped_layer(view: &StateView, arn: &str) -> Option<Diagnostic> {
+    find_version(view, arn).err().filter(|error| error.code == NOT_MAPPED)
+}
+
 /// Returns the archive digest of the local layer version that `arn` names or is mapped to.
 fn find_version(view: &StateView, arn: &str) -> Result<String, Diagnostic> {
     let account = read::by_id::<Account>(view, ACCOUNT_ID).unwrap_or_default();
@@ -110,7 +117,7 @@ fn find_version(view: &StateView, arn: &str) -> Result<String, Diagnostic> {
             "publish its content with `sluice layer publish NAME --zip-file FILE`, then run \
              `sluice account set --layer-mapping {unversioned}=NAME`"
         );
-        return Err(fault("layer-not-mapped", "arn", message, hint));
+        return Err(fault(NOT_MAPPED, "arn", message, hint));
     };
     let mut layer = read::by_id::<Layer>(view, local.name).unwrap_or_default();
     let number = local.version.or_else(|| newest_version(&layer));

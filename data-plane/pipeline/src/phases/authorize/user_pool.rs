@@ -24,6 +24,9 @@ use crate::{
     telemetry::step_recorder::Explanation,
 };
 
+/// The path of the key set of a Cognito user pool.
+const KEYS_PATH: &str = "/.well-known/jwks.json";
+
 /// The network limits for requests to a token issuer.
 #[derive(Debug, Clone)]
 pub(super) struct IssuerNetwork(Option<Arc<NetworkPolicy>>);
@@ -106,9 +109,15 @@ pub(super) async fn keys_of(core: Rc<Core>, issuer: Arc<Issuer>, network: Issuer
         issuer: String,
         jwks_uri: String,
     }
+    // A team's network limits do not apply to the endpoint that an admin has chosen.
+    let limits_for = |url: &str| {
+        let is_exempt = issuer.is_outside_service()
+            && url.strip_prefix(&*issuer.url).is_some_and(|path| path.is_empty() || path == KEYS_PATH);
+        IssuerNetwork(network.0.clone().filter(|_| !is_exempt))
+    };
     let unknown =
         |why: String| Rc::<str>::from(format!("the signing keys of issuer {} cannot be fetched: {why}", issuer.url));
-    let found = get(&core, &issuer.discovery, &network).await.map_err(unknown)?;
+    let found = get(&core, &issuer.discovery, &limits_for(&issuer.url)).await.map_err(unknown)?;
     let found: Discovery = serde_json::from_slice(&found).map_err(|error| unknown(error.to_string()))?;
     // OpenID Connect Discovery 1.0, section 4.3.
     if !issuer.is_named(&found.issuer) {
@@ -120,7 +129,7 @@ pub(super) async fn keys_of(core: Rc<Core>, issuer: Arc<Issuer>, network: Issuer
         return Err(unknown(format!("its jwks_uri {:?} does not use https", found.jwks_uri)));
     }
     let keys = HttpProxy::get(&found.jwks_uri, issuer.discovery.timeout).map_err(unknown)?;
-    let keys = get(&core, &keys, &network).await.map_err(unknown)?;
+    let keys = get(&core, &keys, &limits_for(&found.jwks_uri)).await.map_err(unknown)?;
     Keys::read(&keys).map(Rc::new).ok_or_else(|| unknown("the response is not a JSON Web Key Set".to_owned()))
 }
 

@@ -17,8 +17,9 @@ pub(super) struct ServiceFlags {
     #[arg(long, value_delimiter = ',', value_parser = NonEmptyStringValueParser::new())]
     #[arg(value_name = "SERVICE[,SERVICE...]|none")]
     relay_services: Option<Vec<String>>,
-    /// Resource types, such as AWS::DynamoDB::Table, that stacks may create at other services with the default
-    /// credential; `all` is every supported type. Replaces the current list. Needs the role admin
+    /// Resource types that stacks may create at other services with the default credential, such as AWS::DynamoDB::Table,
+    /// `AWS::Events::*` or `*`; `all` is tables, buckets, topics, queues and state machines. Replaces the current list. Needs
+    /// the role admin
     #[arg(long, value_delimiter = ',', value_parser = NonEmptyStringValueParser::new())]
     #[arg(value_name = "TYPE[,TYPE...]|all|none")]
     stack_resource_types: Option<Vec<String>>,

@@ -3,10 +3,7 @@
 use std::time::Duration;
 
 use http::Uri;
-use sluice_model::{
-    check::{self, account::STACK_RESOURCE_TYPES},
-    ids::ACCOUNT_ID,
-};
+use sluice_model::{check, ids::ACCOUNT_ID};
 use sluice_proto::{
     admin::{Patch, operation},
     model::{Account, Credential, Revision, document},
@@ -24,6 +21,7 @@ use crate::{
 const NAME: &str = "dev";
 /// Distinguishes the credential of an earlier run from one that the user created.
 const DESCRIPTION: &str = "Set by sluice dev --aws-endpoint";
+const ALL_TYPES: &str = "*";
 const DUMMY_KEY: &str = "test";
 /// How long a directory of an older release may take to reach this release's feature level.
 const UPGRADE_TIMEOUT: Duration = Duration::from_secs(60);
@@ -87,14 +85,14 @@ async fn commit(session: &Session, credential: Credential) -> Result<Option<Revi
         let operations = vec![
             replace("defaultCredential", NAME),
             replace("relayServices", ALL_SERVICES),
-            replace("stackResourceTypes", STACK_RESOURCE_TYPES.join(",")),
+            replace("stackResourceTypes", ALL_TYPES),
         ];
         operation::Kind::Patch(Patch { target: Some(ACCOUNT.named(&[ACCOUNT_ID])), operations, expected_version: None })
     } else {
         let account = Account {
             default_credential: Some(NAME.to_owned()),
             relay_services: vec![ALL_SERVICES.to_owned()],
-            stack_resource_types: STACK_RESOURCE_TYPES.map(str::to_owned).into(),
+            stack_resource_types: vec![ALL_TYPES.to_owned()],
             ..Account::default()
         };
         put(document::Kind::Account(account), Some(0))

@@ -1,0 +1,56 @@
+//! Resources that stand for existing outside ones.
+
+use serde_json::Value;
+use sluice_cloudformation::Resource;
+use sluice_proto::raft::Table;
+
+use crate::stacks::{
+    context::Context,
+    resource_type::{Physical, Properties, ResourceType, StepError},
+};
+
+pub(in crate::stacks) const MAPPING_PATH: &str = "Metadata.Sluice.Existing";
+
+/// Returns the `Ref` and the attributes of the existing resource that `resource` stands for.
+pub(in crate::stacks) fn mapping(resource: &Resource) -> Option<&Value> {
+    resource.metadata.get("Sluice").map(|settings| &settings["Existing"])
+}
+
+/// An existing outside resource, which the stack never changes. Its properties are its [`mapping`].
+pub(in crate::stacks) struct Mapped;
+
+#[tonic::async_trait]
+impl ResourceType for Mapped {
+    fn check(&self, mapping: &Properties) -> Vec<(String, String)> {
+        let is_text = |value: &Value| value.is_string() && !sluice_cloudformation::contains_unknown(value);
+        let is_valid = mapping.contains_key("PhysicalId") && mapping.values().all(is_text);
+        let problem =
+            "expected PhysicalId and the attributes that the template reads, as strings that depend on no resource";
+        Vec::from_iter((!is_valid).then(|| (String::new(), problem.to_owned())))
+    }
+
+    fn has_attribute(&self, _: &str) -> bool {
+        true
+    }
+
+    fn is_replaced_by(&self, _: &str) -> bool {
+        true
+    }
+
+    fn table(&self) -> Option<Table> {
+        None
+    }
+
+    async fn create(&self, _: &Context, mapping: &Properties) -> Result<Physical, StepError> {
+        let id = mapping.get("PhysicalId").and_then(Value::as_str).unwrap_or_default().to_owned();
+        Ok(Physical { id, attributes: mapping.clone(), state: Value::Null })
+    }
+
+    async fn update(&self, _: &Context, _: &mut Physical, _: &Properties, _: &Properties) -> Result<(), StepError> {
+        Ok(())
+    }
+
+    async fn delete(&self, _: &Context, _: &Physical, _: &Properties) -> Result<(), StepError> {
+        Ok(())
+    }
+}

@@ -1,0 +1,167 @@
+//! The secrets of Secrets Manager. A generated value is never stored in the cluster.
+
+use serde_json::{Value, json};
+use sluice_proto::raft::Table;
+
+use super::{
+    mapped::MAPPING_PATH,
+    service::{OWNER_TAG, Service, input, items, required, unsupported},
+};
+use crate::stacks::{
+    context::Context,
+    resource_type::{Physical, Properties, ResourceType, StepError},
+};
+
+pub(super) const SECRETS_MANAGER: Service = Service { signing_name: "secretsmanager", target_prefix: "secretsmanager" };
+const GENERATE: &str = "GenerateSecretString";
+const PASSWORD_RULES: &str = "ExcludeCharacters ExcludeLowercase ExcludeNumbers ExcludePunctuation ExcludeUppercase IncludeSpace \
+    PasswordLength RequireEachIncludedType";
+const DETAILS: &str = "Description KmsKeyId";
+const VALUE: &str = "GenerateSecretString SecretString";
+
+pub(super) struct Secret;
+
+/// Returns the members of a request that sets the secret's value.
+async fn new_version(context: &Context, properties: &Properties) -> Result<Value, StepError> {
+    let mut version = input(properties, "SecretString");
+    if let Some(rules) = properties.get(GENERATE).and_then(Value::as_object) {
+        let output = SECRETS_MANAGER.call(context, "GetRandomPassword", input(rules, PASSWORD_RULES)).await?;
+        let mut text = required(&output, "RandomPassword")?.to_owned();
+        if let Some(template) = rules.get("SecretStringTemplate") {
+            let members = template.as_str().and_then(|template| serde_json::from_str::<Properties>(template).ok());
+            let (Some(mut members), Some(key)) = (members, rules.get("GenerateStringKey").and_then(Value::as_str))
+            else {
+                return Err(StepError::new(
+                    "SecretStringTemplate must be the text of a JSON object, and GenerateStringKey a string",
+                ));
+            };
+            members.insert(key.to_owned(), text.into());
+            text = Value::Object(members).to_string();
+        }
+        version["SecretString"] = text.into();
+    }
+    if version.get("SecretString").is_some() {
+        version["ClientRequestToken"] = uuid::Uuid::new_v4().to_string().into();
+    }
+    Ok(version)
+}
+
+fn tags(properties: &Properties) -> Vec<Value> {
+    items(&input(properties, "Tags")["Tags"]).to_vec()
+}
+
+#[tonic::async_trait]
+impl ResourceType for Secret {
+    fn check(&self, properties: &Properties) -> Vec<(String, String)> {
+        let mut problems = unsupported(properties, &[DETAILS, VALUE, "Name Tags"]);
+        let mut report = |path: &str, problem: &str| problems.push((path.to_owned(), problem.to_owned()));
+        if properties.get("Tags").is_some_and(|tags| !tags.is_array() && !sluice_cloudformation::is_unknown(tags)) {
+            report("Tags", "expected a list of mappings with Key and Value");
+        }
+        match properties.get(GENERATE).map(Value::as_object) {
+            None => {}
+            Some(_) if properties.contains_key("SecretString") => {
+                report(GENERATE, "set this or SecretString, but not both")
+            }
+            Some(Some(rules))
+                if rules.contains_key("SecretStringTemplate") == rules.contains_key("GenerateStringKey") =>
+            {
+                for (name, problem) in unsupported(rules, &[PASSWORD_RULES, "GenerateStringKey SecretStringTemplate"]) {
+                    report(&format!("{GENERATE}.{name}"), &problem);
+                }
+            }
+            Some(_) => {
+                report(GENERATE, "expected a mapping with both SecretStringTemplate and GenerateStringKey, or neither")
+            }
+        }
+        problems
+    }
+
+    fn has_attribute(&self, name: &str) -> bool {
+        name == "Id"
+    }
+
+    fn is_replaced_by(&self, property: &str) -> bool {
+        property == "Name"
+    }
+
+    fn name_property(&self) -> Option<&'static str> {
+        Some("Name")
+    }
+
+    fn table(&self) -> Option<Table> {
+        None
+    }
+
+    async fn create(&self, context: &Context, properties: &Properties) -> Result<Physical, StepError> {
+        // The CDK derives a generated name from the ARN, and expects exactly one hyphen in it.
+        let generated = format!("{}-{}", context.logical_id(), context.seed());
+        let (given, owner) =
+            (input(properties, "Name"), json!({"Key": OWNER_TAG, "Value": context.generated_name(128)}));
+        let name = given["Name"].as_str().unwrap_or(&generated);
+        let secret = match SECRETS_MANAGER.call(context, "DescribeSecret", json!({"SecretId": name})).await {
+            Ok(found) if items(&found["Tags"]).contains(&owner) => found,
+            Ok(_) => {
+                return Err(StepError::new(format!(
+                    "{name} already exists; rename the resource, or map it in {MAPPING_PATH}"
+                )));
+            }
+            Err(error) if !error.is_not_found() => return Err(error),
+            Err(_) => {
+                let (mut settings, details) = (new_version(context, properties).await?, input(properties, DETAILS));
+                DETAILS.split(' ').for_each(|member| settings[member] = details[member].clone());
+                (settings["Name"], settings["Tags"]) =
+                    (name.into(), tags(properties).into_iter().chain([owner]).collect());
+                SECRETS_MANAGER.call(context, "CreateSecret", settings).await?
+            }
+        };
+        let arn = required(&secret, "ARN")?;
+        Ok(Physical {
+            id: arn.to_owned(),
+            attributes: Properties::from_iter([("Id".to_owned(), arn.into())]),
+            state: Value::Null,
+        })
+    }
+
+    async fn update(
+        &self,
+        context: &Context,
+        physical: &mut Physical,
+        old: &Properties,
+        new: &Properties,
+    ) -> Result<(), StepError> {
+        let (id, differs) = (&physical.id, |names: &str| input(old, names) != input(new, names));
+        let (mut settings, details) = (json!({}), input(new, DETAILS));
+        if differs(VALUE) {
+            settings = new_version(context, new).await?;
+        }
+        // An empty string restores the default.
+        DETAILS
+            .split(' ')
+            .filter(|member| differs(member))
+            .for_each(|member| settings[member] = details[member].as_str().unwrap_or_default().into());
+        if settings != json!({}) {
+            settings["SecretId"] = id.as_str().into();
+            SECRETS_MANAGER.call(context, "UpdateSecret", settings).await?;
+        }
+        let (old_tags, new_tags) = (tags(old), tags(new));
+        let removed: Vec<_> = old_tags
+            .iter()
+            .map(|tag| &tag["Key"])
+            .filter(|key| new_tags.iter().all(|tag| tag["Key"] != **key))
+            .collect();
+        if !removed.is_empty() {
+            SECRETS_MANAGER.call(context, "UntagResource", json!({"SecretId": id, "TagKeys": removed})).await?;
+        }
+        if new_tags != old_tags && !new_tags.is_empty() {
+            SECRETS_MANAGER.call(context, "TagResource", json!({"SecretId": id, "Tags": new_tags})).await?;
+        }
+        Ok(())
+    }
+
+    /// As in CloudFormation, there is no recovery window, so that the name is free again.
+    async fn delete(&self, context: &Context, physical: &Physical, _: &Properties) -> Result<(), StepError> {
+        let query = json!({"SecretId": physical.id, "ForceDeleteWithoutRecovery": true});
+        SECRETS_MANAGER.call(context, "DeleteSecret", query).await.map(drop)
+    }
+}
