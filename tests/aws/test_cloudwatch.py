@@ -169,7 +169,8 @@ def test_invalid_and_unsupported_alarms_are_rejected(cloudwatch):
 
 def test_an_alarm_on_a_missing_metric_explains_its_state(cloudwatch):
     for members, reason in [
-        ({"Namespace": "AWS/Lambda", "MetricName": "Errors"}, "not in AWS/Lambda"),
+        ({"Namespace": "AWS/SQS", "MetricName": "NumberOfMessagesSent"}, "not in AWS/SQS"),
+        ({"Namespace": "AWS/Lambda", "MetricName": "Errors", "Dimensions": dimensions(Resource="f:live")}, "requires FunctionName"),
         ({"MetricName": "Errors"}, "no metric Errors"),
         ({"Dimensions": dimensions(Color="red")}, "no dimension Color"),
         ({"Dimensions": dimensions(Stage="prod")}, "ApiName"),
@@ -212,7 +213,7 @@ def test_listed_metrics_have_data(cloudwatch, traffic):
     results = cloudwatch.get_metric_data(MetricDataQueries=queries, **times)["MetricDataResults"]
     assert {result["Id"]: sum(result["Values"]) for result in results} == {"m1": 8, "m2": 8, "m4": 6}
     assert all(now - timedelta(minutes=10) < result["Timestamps"][0] <= now for result in results)
-    assert cloudwatch.list_metrics(Namespace="AWS/Lambda")["Metrics"] == []
+    assert cloudwatch.list_metrics(Namespace="AWS/Lambda", MetricName="Count")["Metrics"] == []
     assert "metric math" in error_of(cloudwatch.get_metric_data, MetricDataQueries=UNSUPPORTED["Metrics"], **times)[2]
 
 

@@ -74,7 +74,9 @@ def test_a_function_gets_only_a_marked_credential(control, client):
     create_credential(control, "shared", "--for-functions", *(f"--endpoint={key}=http://127.0.0.1:{port}" for key, port in endpoints.items()))
     control.cli("account", "set", "--default-credential", "shared")
     first = invoke(client, "app")
-    assert aws_variables(first) == {
+    cluster_endpoints = {name: url for name, url in aws_variables(first).items() if "/app/latest/" in url}
+    assert {"ENDPOINT_URL_LAMBDA", "ENDPOINT_URL_SSM", "ENDPOINT_URL_API_GATEWAY"} <= set(cluster_endpoints)
+    assert aws_variables(first) == cluster_endpoints | {
         "ACCESS_KEY_ID": "AKIASHAREDXXXXXXXXXX",
         "SECRET_ACCESS_KEY": "secret",
         "ENDPOINT_URL": "http://127.0.0.1:1",

@@ -98,6 +98,7 @@ pub use integration::{
     credential::{AccessKey, AccessKeySource, AssumedRole, CompiledCredential, Credentials, Signing},
     function::{
         Deadline, Functions, Invocation, StagedFunction,
+        direct::DirectInvocation,
         policy::{InvokePermission, read_function_policy},
         queue_source::QueueSource,
         version::{LocalFunction, WeightedVersion},

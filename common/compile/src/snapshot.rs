@@ -6,6 +6,7 @@ pub(crate) mod catch_panic;
 mod changes;
 mod cloud_map;
 pub(crate) mod connection_access;
+mod function_calls;
 pub(crate) mod map_rows;
 pub(crate) mod standalone;
 

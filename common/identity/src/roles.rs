@@ -74,6 +74,8 @@ const BATCH: Message = Message::Whole { bytes_max: 1024 * 1024, stay: BufferLife
 /// The request size limit for configuration changes. It fits the largest allowed import plus encoding overhead.
 const CONTENT: Message =
     Message::Whole { bytes_max: sluice_model::limits::IMPORT_BYTES_MAX + 64 * 1024, stay: BufferLifetime::Brief };
+/// The limit for a function's AWS call: a body of 6 MiB, and its headers.
+const FUNCTION_CALL: Message = Message::Whole { bytes_max: 7 * 1024 * 1024, stay: BufferLifetime::Brief };
 const AS_IT_COMES: Message = Message::AsItComes;
 
 /// The roles that may read everything except secrets.
@@ -175,6 +177,8 @@ pub const METHODS: &[Method] = &[
     row("/sluice.admin.v1.Cluster/RemoveNode", ADMIN, MethodRouting::Leader, SMALL),
     row("/sluice.admin.v1.Cluster/TransferLeader", ADMIN, MethodRouting::Leader, SMALL),
     row("/sluice.sync.v1.Sync/Follow", DATA, MethodRouting::Local, AS_IT_COMES),
+    row("/sluice.sync.v1.FunctionCalls/Manage", DATA, MethodRouting::Local, FUNCTION_CALL),
+    row("/sluice.sync.v1.FunctionCalls/ReadParameters", DATA, MethodRouting::Local, SMALL),
     row("/sluice.limit.v1.Coordinator/Share", DATA, MethodRouting::Local, AS_IT_COMES),
     row("/sluice.limit.v1.Coordinator/Settle", DATA, MethodRouting::Local, BATCH),
     row("/sluice.limit.v1.WafRates/Exchange", DATA, MethodRouting::Local, BATCH),

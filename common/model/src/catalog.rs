@@ -155,7 +155,7 @@ macro_rules! with_kinds {
                         || !account.relay_services.is_empty()
                         || !account.layer_mappings.is_empty()
                         || !account.stack_resource_types.is_empty()
-                }],
+                }, FOURTH: $crate::check::account::stack_types::needs_level_4],
                 key: [id], id: Account, name: id, indexed: false,
                 read_only: ["id"],
             }
@@ -249,7 +249,7 @@ macro_rules! with_kinds {
                         || alarm.unit.is_some()
                         || alarm.evaluate_low_sample_count_percentile.is_some()
                         || !alarm.dimension_order.is_empty()
-                }, THIRD: $crate::check::alarm::has_level_3_metric],
+                }, THIRD: $crate::check::alarm::has_level_3_metric, FOURTH: $crate::check::alarm::has_level_4_metric],
                 key: [alarm_name], id: Client, name: alarm_name, indexed: true,
                 read_only: ["alarmName", "alarmConfigurationUpdatedTimestamp"],
             }

@@ -3,6 +3,7 @@
 //! Values are encrypted with the [`CredentialKey`], which survives key rotation and restores into another cluster. Each ciphertext is bound
 //! to its function, version and variable name. Variable names are not encrypted.
 
+pub mod qualifier_settings;
 pub mod runtime;
 
 use std::collections::BTreeMap;
@@ -46,6 +47,7 @@ pub fn role_name(function: &Function) -> Option<&str> {
 pub fn needs_level_4(function: &Function) -> bool {
     policies(function).any(|(_, text)| crate::iam::has_team_condition(text))
         || !function.event_source_mappings.is_empty()
+        || qualifier_settings::needs_level_4(function)
         || function.read_only_from_version.is_some()
 }
 

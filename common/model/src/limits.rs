@@ -158,7 +158,7 @@ pub const FUNCTION_MEMORY_MIB: RangeInclusive<i32> = 128..=10_240;
 pub const FUNCTION_MEMORY_MIB_DEFAULT: i32 = 128;
 /// Allowed process limit per function on one data node. AWS: 1,000 across all functions of an account.
 pub const FUNCTION_PROCESSES: RangeInclusive<i32> = 1..=1_000;
-/// Default process limit per function on one data node: a few times the CPU count of a small machine.
+/// The process limit of a function without reserved concurrency, on a data node before feature level 4.
 pub const FUNCTION_PROCESSES_DEFAULT: usize = 10;
 /// Maximum bytes of a cached response body. AWS: 1,048,576.
 pub const CACHED_ANSWER_BYTES_MAX: u64 = 1024 * 1024;

@@ -7,6 +7,7 @@
 
 pub mod bound;
 pub mod field;
+mod function_counts;
 pub mod metric;
 mod protocol_counts;
 mod recorder;
@@ -15,6 +16,7 @@ mod tracing_output;
 
 pub use metrics::{Counter, Gauge, Histogram};
 
+pub use function_counts::{add_function_counts, highest_peaks};
 pub use metric::Metric;
 pub use protocol_counts::add_protocol_counts;
 pub use recorder::Metrics;

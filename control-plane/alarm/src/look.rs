@@ -6,7 +6,7 @@ use futures_util::{StreamExt as _, stream};
 use sluice_model::limits::TIME_AHEAD_MS_MAX;
 use sluice_observe::ReportProgress;
 use sluice_proto::{
-    admin::GetMetricsReply,
+    admin::{GetMetricsReply, GetMetricsRequest},
     raft::{AlarmState, AlarmsJudged, alarm_state::Value, outcome},
 };
 use tokio::time::timeout;
@@ -113,7 +113,7 @@ impl<R: Replica, P: Points> Watch<R, P> {
     async fn judge(&self, ended: Ended, horizon_ms: u64, heard: &ReportProgress) -> Ended {
         let Some(due) = ended.watched.due(ended.up_to_ms, horizon_ms) else { return ended };
         let Ended { mut watched, mut up_to_ms, .. } = ended;
-        let request = watched.rule.series.request(due.span);
+        let request = GetMetricsRequest { owner_id: watched.owner_id.clone(), ..watched.rule.series.request(due.span) };
         let query = fetch_points(request, watched.api_ids.clone(), |page| self.points.points(page));
         let Some(reply) = answered(query).await else {
             return Ended { watched, up_to_ms, wait: Some(Wait::Answer) };

@@ -3,7 +3,10 @@
 //! `Region` is omitted: CloudWatch puts a display name there, and `AlarmArn` has the region code.
 
 use serde_json::{Value as Json, json};
-use sluice_model::day::{DAY_MS, day_of_ms, text};
+use sluice_model::{
+    check::alarm::cloudwatch::alarm_namespace,
+    day::{DAY_MS, day_of_ms, text},
+};
 use sluice_proto::{model::Alarm, raft::AlarmState};
 
 use crate::watched::Watched;
@@ -29,7 +32,7 @@ fn trigger(alarm: &Alarm) -> Json {
     let dimensions = alarm.dimensions.iter().map(|(name, value)| json!({"value": value, "name": name}));
     let mut trigger = json!({
         "MetricName": alarm.metric_name,
-        "Namespace": "AWS/ApiGateway",
+        "Namespace": alarm_namespace(alarm),
         "StatisticType": if alarm.statistic.is_some() { "Statistic" } else { "ExtendedStatistic" },
         "Dimensions": dimensions.collect::<Vec<_>>(),
         "Period": alarm.period,

@@ -7,7 +7,7 @@ use sluice_model::{
     limits::PAGE_SIZE_MAX,
 };
 use sluice_proto::{
-    admin::{GetMetricsReply, GetMetricsRequest, Latency, Point},
+    admin::{FunctionPoint, GetMetricsReply, GetMetricsRequest, Latency, Point},
     telemetry::{By, Figures, ProtocolCounts, Variant},
 };
 use sluice_telemetry::add_protocol_counts;
@@ -57,6 +57,17 @@ enum Metric {
     Node(NodeGauge),
     /// Requests that a rule of a web ACL allowed (0), blocked (1) or counted (2).
     Waf(usize),
+    Function(FunctionMetric),
+}
+
+/// A metric of the namespace `AWS/Lambda`.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+enum FunctionMetric {
+    Invocations,
+    Errors,
+    Duration,
+    Throttles,
+    ConcurrentExecutions,
 }
 
 /// A measurement of a data node.
@@ -104,6 +115,11 @@ impl Metric {
             "AllowedRequests" => Self::Waf(0),
             "BlockedRequests" => Self::Waf(1),
             "CountedRequests" => Self::Waf(2),
+            "Invocations" => Self::Function(FunctionMetric::Invocations),
+            "Errors" => Self::Function(FunctionMetric::Errors),
+            "Duration" => Self::Function(FunctionMetric::Duration),
+            "Throttles" => Self::Function(FunctionMetric::Throttles),
+            "ConcurrentExecutions" => Self::Function(FunctionMetric::ConcurrentExecutions),
             "HungUp" => Self::HungUp,
             "Rate" => Self::Rate,
             "HealthyPercent" => Self::HealthyPercent,
@@ -154,6 +170,7 @@ impl Series {
             Metric::HealthyPercent => By::Target,
             Metric::Node(_) => By::Node,
             Metric::Waf(_) => By::WafRule,
+            Metric::Function(_) => By::AllFunctions,
             _ => By::Nothing,
         };
         let stage = dimension("Stage");
@@ -169,6 +186,8 @@ impl Series {
             variant: variant.into(),
             page_size: Some(PAGE_SIZE_MAX),
             api_id: dimension("ApiId"),
+            function_name: dimension("FunctionName"),
+            executed_version: dimension("ExecutedVersion"),
             stage: canary_stage.unwrap_or(&stage).to_owned(),
             resource: self.dimensions.get("Route").cloned().unwrap_or_else(|| dimension("Resource")),
             method: if let Metric::Events(event_type) = self.metric { event_type.into() } else { dimension("Method") },
@@ -234,6 +253,9 @@ impl Series {
             Metric::Throttled => requests(&|point| point.throttled.iter().sum()),
             Metric::ThrottledBy(limit) => requests(&|point| point.throttled.get(limit).copied().unwrap_or(0)),
             Metric::Waf(action) => requests(&|point| [point.waf_allowed, point.waf_blocked, point.waf_counted][action]),
+            Metric::Function(metric) => {
+                function_value(metric, statistic, points.filter_map(|point| point.function.as_ref()))
+            }
             Metric::HungUp => requests(&|point| point.hung_up),
             Metric::Rate => (count > 0).then(|| count as f64 * 1_000.0 / self.period_ms as f64),
             Metric::Latency => of_latencies(statistic, points.filter_map(|point| point.latency.as_ref())),
@@ -274,6 +296,24 @@ pub async fn fetch_points<F: Future<Output = Result<GetMetricsReply, Status>>>(
         }
     }
     Ok(reply)
+}
+
+fn function_value<'a>(
+    metric: FunctionMetric,
+    statistic: Statistic,
+    points: impl Iterator<Item = &'a FunctionPoint> + Clone,
+) -> Option<f64> {
+    let sum = |count: fn(&FunctionPoint) -> u64| points.clone().map(count).sum::<u64>();
+    let (invocations, throttles) = (sum(|point| point.invocations), sum(|point| point.throttles));
+    match metric {
+        FunctionMetric::Invocations => of_requests(statistic, invocations, invocations),
+        FunctionMetric::Errors => of_requests(statistic, sum(|point| point.errors), invocations),
+        FunctionMetric::Throttles => of_requests(statistic, throttles, invocations + throttles),
+        FunctionMetric::Duration => of_latencies(statistic, points.filter_map(|point| point.duration.as_ref())),
+        FunctionMetric::ConcurrentExecutions => {
+            of_samples(statistic, points.map(|point| point.concurrent_executions as f64))
+        }
+    }
 }
 
 fn measure(gauge: NodeGauge, figures: &Figures) -> f64 {

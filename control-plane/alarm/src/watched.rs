@@ -1,7 +1,12 @@
 //! Loads alarms from the replicated state and determines which periods are due for evaluation.
 
 use prost::Message;
-use sluice_model::{AwsAccount, check::alarm::cloudwatch::API_NAME, ids::ACCOUNT_ID, limits::ALARMS_MAX};
+use sluice_model::{
+    AwsAccount,
+    check::alarm::cloudwatch::{API_NAME, watches_functions},
+    ids::ACCOUNT_ID,
+    limits::ALARMS_MAX,
+};
 use sluice_proto::{
     model::Alarm,
     raft::{AlarmState, AlarmsJudged, Table},
@@ -22,6 +27,8 @@ pub(crate) struct Watched {
     pub(crate) rule: Rule,
     /// The APIs that the dimension `ApiName` selects; absent without that dimension.
     pub(crate) api_ids: Option<Vec<String>>,
+    /// For a team's alarm on functions, the team's owner ID. Otherwise empty.
+    pub(crate) owner_id: String,
     /// The AWS account that appears in notifications.
     pub(crate) account: AwsAccount,
     /// The version of the alarm's row. Evaluation progress does not carry over to a new version.
@@ -58,10 +65,12 @@ impl Watched {
         let judged_ms = if is_judged { judged.up_to_ms / rule.series.period_ms * rule.series.period_ms } else { 0 };
         let visible = view.for_holder(Table::Alarm, &alarm.alarm_name);
         let api_ids = alarm.dimensions.get(API_NAME).map(|name| visible.by_name(Table::RestApi, name).concat());
+        let team = view.owner_of(Table::Alarm, &[&alarm.alarm_name]).filter(|_| watches_functions(&alarm));
         Some(Self {
             alarm,
             rule,
             api_ids,
+            owner_id: team.map(|team| view.team_id(&team).to_string()).unwrap_or_default(),
             account: account.clone(),
             version: stored.version,
             state,

@@ -23,7 +23,7 @@ mod protocol;
 mod services;
 mod stacks;
 
-pub use port::{Authentication, ClientConnection, ManagementApi, RequestGuard, run_stacks};
+pub use port::{Authentication, ClientConnection, ManagementApi, RequestGuard, add_function_calls_service, run_stacks};
 pub use stacks::add_stacks_service;
 
 /// The key of the trust store tag that holds AWS's `truststoreVersion` of the stored certificates.

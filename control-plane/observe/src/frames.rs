@@ -64,7 +64,7 @@ impl<'s> FrameWriter<'s> {
         *known = known.with(&FrameNumbers::from_iter([numbers]));
         let figures = frame.figures.map(|figures| sluice_proto::telemetry::Figures { second, ..figures });
         let of_spool = Row { node_id: self.node_id.to_owned(), frames: vec![numbers], figures, ..Row::default() };
-        let rows: Vec<_> = rows_of_apis(frame.series).collect();
+        let rows: Vec<_> = rows_of_apis(frame.series.into_iter().chain(frame.function_series)).collect();
         for (step, family) in STEPS.into_iter().filter(|(_, family)| ago_ms <= family.retention_ms) {
             let began_ms = second / step * step * 1_000;
             rows.iter().for_each(|(place, row)| batch.add(family, (place, began_ms, self.spool_id), row));
@@ -92,10 +92,15 @@ impl<'s> FrameWriter<'s> {
 }
 
 /// Encodes metric series as database rows, each with its key prefix. Also computes per-stage totals from the per-method series.
-fn rows_of_apis(series: Vec<Series>) -> impl Iterator<Item = (String, Vec<u8>)> {
+fn rows_of_apis(series: impl Iterator<Item = Series>) -> impl Iterator<Item = (String, Vec<u8>)> {
     let mut stages = BTreeMap::<String, Total>::new();
     let mut rows = BTreeMap::<String, Row>::new();
     for mut series in series {
+        if !series.function_name.is_empty() {
+            let place = Dimension::Functions.place(&std::mem::take(&mut series.function_name));
+            rows.entry(place).or_default().series.push(series);
+            continue;
+        }
         if !series.target.is_empty() {
             let place = Dimension::Targets.place(&std::mem::take(&mut series.vpc_link_id));
             rows.entry(place).or_default().series.push(series);

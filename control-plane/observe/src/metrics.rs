@@ -5,7 +5,7 @@ use std::{cmp::Reverse, collections::BTreeMap};
 use sluice_model::limits::{PAGE_SIZE_DEFAULT, PAGE_SIZE_MAX};
 use sluice_proto::{
     admin::{GetMetricsReply, GetMetricsRequest, Latency, Metric, Point},
-    telemetry::{By, Figures, GetSumsRequest, Variant},
+    telemetry::{By, Figures, GetSumsRequest, TeamFilter, Variant},
 };
 use sluice_telemetry::Times;
 use tonic::Status;
@@ -14,6 +14,7 @@ use crate::{
     error::invalid,
     query::{MetricsQuery, QueryResult},
     spans::{self, PeriodError},
+    sums::functions,
     total::{SeriesCounters, SeriesKey},
 };
 
@@ -45,6 +46,7 @@ impl ValidatedQuery {
     /// `InvalidArgument`, naming the field.
     pub(crate) fn parse(request: GetMetricsRequest, cluster_id: &str, now_ms: u64) -> Result<Self, Status> {
         let by = request.by();
+        functions::check_filters(&request)?;
         check_detail(&request)?;
         let (token_ms, skipped) = page_of(request.page_token.as_deref())?;
         let to_ms = token_ms.or(request.to_ms).unwrap_or(now_ms);
@@ -68,6 +70,9 @@ impl ValidatedQuery {
         let percentiles = [&[0.0, 100.0], &percentiles[..]].concat();
         let mut of = GetSumsRequest { api_id, stage, resource, method, key_id, variant, ..GetSumsRequest::default() };
         of.cluster_id = cluster_id.to_owned();
+        (of.function_name, of.executed_version) = (request.function_name, request.executed_version);
+        let owner_id = Some(request.owner_id).filter(|id| !id.is_empty());
+        of.team_filter = owner_id.map(|owner_id| TeamFilter { owner_id, ids: Vec::new() });
         of.set_by(by);
         Ok(Self { question: MetricsQuery { times, node_id, of }, percentiles, page_size, to_ms, skipped })
     }
@@ -102,11 +107,19 @@ impl ValidatedQuery {
         }
         let shown = self.skipped + items.len();
         let next_page_token = if shown < all { format!("{}.{shown}", self.to_ms) } else { String::new() };
-        GetMetricsReply { items, next_page_token, unreachable, missing_frames, supports_variants: true }
+        GetMetricsReply {
+            items,
+            next_page_token,
+            unreachable,
+            missing_frames,
+            supports_variants: true,
+            supports_functions: true,
+        }
     }
 
     fn metric(&self, node_id: String, series_key: SeriesKey, points: Points) -> Metric {
-        let SeriesKey { api_id, stage, resource, method, key_id, vpc_link_id, target, variant, waf } = series_key;
+        let SeriesKey { api_id, stage, resource, method, key_id, vpc_link_id, target, variant, waf, function } =
+            series_key;
         let points = points.into_iter().map(|(second, counted, figures)| Point {
             from_ms: second * 1_000,
             healthy_percent: counted.healthy_percent(),
@@ -125,6 +138,7 @@ impl ValidatedQuery {
             waf_allowed: counted.waf_allowed,
             waf_blocked: counted.waf_blocked,
             waf_counted: counted.waf_counted,
+            function: counted.function_counts.map(|counts| functions::point(&counts, self.latency(&counted.latency))),
         });
         let points = points.collect();
         Metric {
@@ -140,6 +154,8 @@ impl ValidatedQuery {
             web_acl: waf.web_acl,
             waf_rule: waf.rule,
             waf_group_rule: waf.group_rule,
+            function_name: function.name,
+            executed_version: function.executed_version,
             points,
         }
     }

@@ -15,7 +15,7 @@ use crate::{
     gaps::QueryWindow,
     querier::StoreClient,
     spans::{TimeRange, shorter},
-    sums::AggregationError,
+    sums::{AggregationError, functions::groups_functions},
     total::Total,
 };
 
@@ -96,9 +96,13 @@ pub(crate) async fn ask(
     }
 }
 
-/// Fails if the query filters or groups by canary traffic but the responding node ignored that option. Its sums would count the wrong
+/// Fails if the query concerns canary traffic or functions but the responding node ignored that option. Its sums would count the wrong
 /// requests.
 fn check_variants(request: &GetSumsRequest, reply: &GetSumsReply, node_id: &str) -> Result<(), Status> {
+    if groups_functions(request.by()) && !reply.supports_functions {
+        // The query continues with the copies on upgraded nodes.
+        return Err(Status::failed_precondition(format!("control node {node_id} is too old to have function metrics")));
+    }
     let uses_variants = request.by() == By::Canary || request.variant() != Variant::Unspecified;
     if uses_variants && !reply.supports_variants {
         return Err(Status::unimplemented(format!(
@@ -176,6 +180,14 @@ impl QueryResult {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn function_queries_continue_without_a_node_of_release_0_3_0() {
+        let old = GetSumsReply { supports_variants: true, ..GetSumsReply::default() };
+        let request = GetSumsRequest { by: By::AllFunctions.into(), ..GetSumsRequest::default() };
+        let checked = check_variants(&request, &old, "n1");
+        assert!(checked.is_err() && !is_fatal(&checked));
+    }
 
     #[test]
     fn a_node_of_release_0_1_0_fails_only_canary_queries() {

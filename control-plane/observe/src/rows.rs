@@ -45,6 +45,8 @@ pub(crate) enum Dimension {
     Targets,
     /// Web ACL rules. The row's key has the web ACL instead of an API ID.
     WafRules,
+    /// Functions. The row's key has the function's name instead of an API ID.
+    Functions,
 }
 
 impl Dimension {
@@ -56,15 +58,17 @@ impl Dimension {
             Self::Keys => format!("{api_id}/keys"),
             Self::Targets => format!("{api_id}/targets"),
             Self::WafRules => format!("{api_id}/waf"),
+            Self::Functions => format!("{api_id}/functions"),
         }
     }
 
-    /// Extracts the ID of the VPC link, web ACL or API from a key prefix. Returns `None` for other prefixes, including an API's per-method
+    /// Extracts the ID of the VPC link, web ACL, function or API from a key prefix. Returns `None` for other prefixes, including an API's per-method
     /// and per-key ones.
     pub(crate) fn owner_of(self, place: &str) -> Option<String> {
         match self {
             Self::Targets => place.strip_suffix("/targets").map(str::to_owned),
             Self::WafRules => place.strip_suffix("/waf").map(str::to_owned),
+            Self::Functions => place.strip_suffix("/functions").map(str::to_owned),
             Self::Stages | Self::Methods | Self::Keys => (!place.contains('/')).then(|| place.to_owned()),
         }
     }

@@ -68,7 +68,7 @@ impl ClusterQuerier {
         let now_ms = self.this().inner.now_ms();
         let mut asked = ValidatedQuery::parse(request, &self.this().inner.settings.cluster_id, now_ms)?;
         asked.question.of.set_asker(self.asker);
-        asked.question.of.team_filter = team_filter;
+        asked.question.of.team_filter = team_filter.or(asked.question.of.team_filter.take());
         let answer = query::ask(self.all().await, &asked.question, now_ms).await?;
         Ok(asked.reply(answer))
     }
@@ -121,6 +121,7 @@ impl Metrics for ClusterQuerier {
         let table = match request.get_ref().by() {
             By::Target => Table::VpcLink,
             By::WafRule => Table::WebAcl,
+            By::Function | By::FunctionVersion | By::AllFunctions => Table::Function,
             By::Nothing | By::Api | By::Stage | By::Method | By::Key | By::Node | By::Canary => Table::RestApi,
         };
         let team_filter = self.team_filter(&request, table);

@@ -1,5 +1,7 @@
 //! Aggregates metrics from the local store.
 
+pub(crate) mod functions;
+
 use std::{collections::BTreeMap, time::Instant};
 
 use bytes::Bytes;
@@ -7,10 +9,11 @@ use prost::Message as _;
 use rocksdb::Direction;
 use sluice_proto::telemetry::{By, GetSumsReply, GetSumsRequest, Part, Row, Series, Span, Sums, Variant};
 
+use self::functions::groups_functions;
 use crate::{
     rows::{Dimension, HOURS, SPOOLS, family_of, in_ms},
     store::{self, Store, StoreError},
-    total::{SeriesKey, Total, WafRule},
+    total::{FunctionKey, SeriesKey, Total, WafRule},
 };
 
 /// The maximum number of series in a response, counted once per period: about 20 MB.
@@ -37,12 +40,21 @@ pub(crate) enum AggregationError {
 pub(crate) fn sums(store: &Store, request: &GetSumsRequest, until: Instant) -> Result<GetSumsReply, AggregationError> {
     let mut adding = Aggregator { request, until, totals: BTreeMap::new(), series: 0 };
     let detail = detail_of(request);
+    // Function series have an owner ID, so a team's are not selected by name.
+    let (selected_id, team_filter) = match detail {
+        Dimension::Functions => (&request.function_name, None),
+        _ => (&request.api_id, request.team_filter.as_ref()),
+    };
     for span in spans_of(&request.parts) {
-        for api_id in owners_in(store, detail, &request.api_id, &span)? {
-            if request.team_filter.as_ref().is_some_and(|team| team.ids.binary_search(&api_id).is_err()) {
+        for api_id in owners_in(store, detail, selected_id, &span)? {
+            if team_filter.is_some_and(|team| team.ids.binary_search(&api_id).is_err()) {
                 continue;
             }
-            adding.read(store, &detail.place(&api_id), &span, |adding, second, part, row| {
+            adding.read(store, &detail.place(&api_id), &span, |adding, second, part, mut row| {
+                if detail == Dimension::Functions {
+                    let select = |series| functions::select(request, &part.node_id, series);
+                    row.series = row.series.into_iter().filter_map(select).collect();
+                }
                 adding.add(second, part, &api_id, &row.series)
             })?;
         }
@@ -57,12 +69,14 @@ pub(crate) fn sums(store: &Store, request: &GetSumsRequest, until: Instant) -> R
         let Row { series, figures, .. } = total.into_row();
         Sums { second, node_id: node_id.to_owned(), series, figures }
     });
-    Ok(GetSumsReply { sums: sums.collect(), supports_variants: true })
+    Ok(GetSumsReply { sums: sums.collect(), supports_variants: true, supports_functions: true })
 }
 
 /// Chooses which metric rows to read, such as per-stage or per-method. Picks the least detailed ones that can serve the request.
 fn detail_of(request: &GetSumsRequest) -> Dimension {
-    if request.by() == By::Target {
+    if groups_functions(request.by()) {
+        Dimension::Functions
+    } else if request.by() == By::Target {
         Dimension::Targets
     } else if request.by() == By::WafRule {
         Dimension::WafRules
@@ -89,8 +103,8 @@ fn spans_of(parts: &[Part]) -> Vec<Span> {
     spans
 }
 
-/// Returns the IDs of the APIs, VPC links or web ACLs whose metrics must be read. An empty `api_id` selects all that have data in the hours
-/// around `span`.
+/// Returns the IDs of the APIs, VPC links, web ACLs or functions whose metrics must be read. An empty `api_id` selects all that have data in
+/// the hours around `span`.
 fn owners_in(store: &Store, detail: Dimension, api_id: &str, span: &Span) -> Result<Vec<String>, StoreError> {
     if !api_id.is_empty() {
         return Ok(vec![api_id.to_owned()]);
@@ -171,7 +185,7 @@ impl<'r> Aggregator<'r> {
 fn grouping_key(by: By, api_id: &str, series: &Series) -> SeriesKey {
     let (api_id, stage) = (api_id.to_owned(), series.stage.clone());
     match by {
-        By::Nothing | By::Node => SeriesKey::default(),
+        By::Nothing | By::Node | By::AllFunctions => SeriesKey::default(),
         By::Api => SeriesKey { api_id, ..SeriesKey::default() },
         By::Stage => SeriesKey { api_id, stage, ..SeriesKey::default() },
         By::Canary => SeriesKey { api_id, stage, variant: series.variant(), ..SeriesKey::default() },
@@ -180,6 +194,14 @@ fn grouping_key(by: By, api_id: &str, series: &Series) -> SeriesKey {
             SeriesKey { api_id, stage, resource, method, ..SeriesKey::default() }
         }
         By::Key => SeriesKey { key_id: series.key_id.clone(), ..SeriesKey::default() },
+        By::Function => {
+            SeriesKey { function: FunctionKey { name: api_id, ..FunctionKey::default() }, ..SeriesKey::default() }
+        }
+        By::FunctionVersion => {
+            let executed_version = series.executed_version.clone();
+            let function = FunctionKey { name: api_id, executed_version, ..FunctionKey::default() };
+            SeriesKey { function, resource: series.resource.clone(), ..SeriesKey::default() }
+        }
         By::WafRule => SeriesKey { waf: WafRule::new(api_id, series), ..SeriesKey::default() },
         By::Target => SeriesKey { vpc_link_id: api_id, target: series.target.clone(), ..SeriesKey::default() },
     }

@@ -1,5 +1,7 @@
 //! Tests of metrics queries across several control nodes' stores.
 
+mod functions;
+
 use std::{sync::Arc, time::Duration};
 
 use proptest::{prelude::*, test_runner::Config};
@@ -95,7 +97,7 @@ fn series(api_id: &str, path: &str, count: u64) -> Series {
 /// Builds one second of metrics, timestamped `ago` seconds in the past.
 fn frame(number: u64, ago: u64, series: Vec<Series>) -> Frame {
     let figures = Some(Figures { connections: number, ..Figures::default() });
-    Frame { second: now_ms() / 1_000 - ago, number, series, figures }
+    Frame { second: now_ms() / 1_000 - ago, number, series, figures, ..Frame::default() }
 }
 
 fn counts(metric: &Metric) -> u64 {

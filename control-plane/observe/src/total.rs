@@ -5,8 +5,8 @@ use std::collections::BTreeMap;
 use bytes::Bytes;
 use prost::Message as _;
 use rocksdb::MergeOperands;
-use sluice_proto::telemetry::{Figures, Numbers, ProtocolCounts, Row, Series, Variant};
-use sluice_telemetry::{OTHER_KEYS, Times, add_protocol_counts};
+use sluice_proto::telemetry::{Figures, FunctionCounts, Numbers, ProtocolCounts, Row, Series, Variant};
+use sluice_telemetry::{OTHER_KEYS, Times, add_function_counts, add_protocol_counts};
 
 use crate::numbers::FrameNumbers;
 
@@ -22,6 +22,15 @@ pub(crate) struct SeriesKey {
     pub(crate) target: String,
     pub(crate) variant: Variant,
     pub(crate) waf: WafRule,
+    pub(crate) function: FunctionKey,
+}
+
+/// Identifies the function that a metric series belongs to. All fields are empty for other metrics.
+#[derive(Debug, Clone, Default, PartialEq, Eq, PartialOrd, Ord)]
+pub(crate) struct FunctionKey {
+    pub(crate) name: String,
+    pub(crate) executed_version: String,
+    pub(crate) owner_id: String,
 }
 
 /// Identifies the web ACL rule that a metric series belongs to. All fields are empty for non-WAF metrics.
@@ -58,6 +67,7 @@ pub(crate) struct SeriesCounters {
     pub(crate) waf_allowed: u64,
     pub(crate) waf_blocked: u64,
     pub(crate) waf_counted: u64,
+    pub(crate) function_counts: Option<FunctionCounts>,
 }
 
 /// The maximum number of series in a row. Data nodes limit the series per second, but an hour can have many more.
@@ -91,6 +101,9 @@ impl SeriesCounters {
         if let Some(counts) = &series.protocol_counts {
             add_protocol_counts(self.protocol_counts.get_or_insert_default(), counts);
         }
+        if let Some(counts) = &series.function_counts {
+            add_function_counts(self.function_counts.get_or_insert_default(), counts);
+        }
         if self.throttled.len() < series.throttled.len() {
             self.throttled.resize(series.throttled.len(), 0);
         }
@@ -106,7 +119,8 @@ impl SeriesCounters {
     }
 
     fn into_series(self, series_key: SeriesKey) -> Series {
-        let SeriesKey { api_id, stage, resource, method, key_id, vpc_link_id, target, variant, waf } = series_key;
+        let SeriesKey { api_id, stage, resource, method, key_id, vpc_link_id, target, variant, waf, function } =
+            series_key;
         Series {
             api_id,
             stage,
@@ -135,6 +149,10 @@ impl SeriesCounters {
             waf_allowed: self.waf_allowed,
             waf_blocked: self.waf_blocked,
             waf_counted: self.waf_counted,
+            function_name: function.name,
+            executed_version: function.executed_version,
+            owner_id: function.owner_id,
+            function_counts: self.function_counts,
         }
     }
 }
@@ -150,6 +168,7 @@ impl Total {
                 stage: series_key.stage,
                 key_id,
                 variant: series_key.variant,
+                function: FunctionKey { owner_id: series_key.function.owner_id, ..FunctionKey::default() },
                 ..SeriesKey::default()
             }
         } else {
@@ -171,6 +190,11 @@ impl Total {
                 target: std::mem::take(&mut series.target),
                 variant: series.variant(),
                 waf: WafRule::new(std::mem::take(&mut series.web_acl), &series),
+                function: FunctionKey {
+                    name: std::mem::take(&mut series.function_name),
+                    executed_version: std::mem::take(&mut series.executed_version),
+                    owner_id: std::mem::take(&mut series.owner_id),
+                },
             };
             self.add(series_key, &series);
         }

@@ -127,6 +127,7 @@ impl Wiring {
             .add_service(keepers.metrics_service())
             .add_service(keepers.logs_service());
         let routes = sluice_aws::add_stacks_service(routes, services.stack_store());
+        let routes = sluice_aws::add_function_calls_service(routes, &self.metrics);
         let entry_point = services.entry_point(routes.prepare(), &self.peer_layer(services));
         let server = grpc_server().max_frame_size(ADMIN_FRAME_BYTES).layer(CallsLayer::new(&self.metrics));
         let service = status_details::for_standard_clients(entry_point.clone());

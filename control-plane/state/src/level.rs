@@ -43,7 +43,7 @@ fn level_of_kind(command: &Command) -> u32 {
         Some(Kind::Restore(restore)) if !restore.history_cluster_id.is_empty() => level::SECOND,
         Some(Kind::Change(change)) => {
             let tables = tables_in(change).map(|table| describe(table).level);
-            let ownerships = change.rows.iter().filter_map(ownership_level);
+            let ownerships = change.rows.iter().filter_map(|row| ownership_level(row).or_else(|| grant_level(row)));
             tables.chain(ownerships).chain(large_puts(change).map(|_| level::THIRD)).fold(level::FIRST, u32::max)
         }
         Some(
@@ -82,6 +82,14 @@ fn ownership_level(change: &RowChange) -> Option<u32> {
     let row = put.row.as_ref().filter(|row| matches!(row.table(), Table::TeamObject | Table::TeamControlObject))?;
     let (table, ownership) = (team::table_of_kind(row.key.first()?)?, Ownership::decode(put.document.clone()).ok()?);
     team::needs_level_4(table, &ownership).then_some(level::FOURTH)
+}
+
+/// A grant has no `level` field either.
+fn grant_level(change: &RowChange) -> Option<u32> {
+    let Some(row_change::Kind::Put(put)) = &change.kind else { return None };
+    put.row.as_ref().filter(|row| row.table() == Table::ManagementGrant)?;
+    let grant = sluice_proto::raft::ManagementGrant::decode(put.document.clone()).ok()?;
+    (!grant.function_role.is_empty()).then_some(level::FOURTH)
 }
 
 /// Returns every table that `change` modifies or references. An unknown table is returned as `Unspecified`.

@@ -6,6 +6,7 @@ use std::sync::Arc;
 
 use sluice_compile::LocalFunction;
 
+use crate::loopback::{self, endpoint::LoopbackEndpoint};
 use crate::runtime::role::{RoleEnvironment, RoleKeys};
 
 /// Provides environment variables that the node adds to a function's own.
@@ -22,6 +23,8 @@ pub trait ExtraEnvironment: Debug + Send + Sync {
 pub(crate) struct EnvironmentSources {
     pub(crate) extra: Option<Arc<dyn ExtraEnvironment>>,
     pub(crate) role_keys: Option<Arc<RoleKeys>>,
+    /// Its variables change only with the configuration, which the version of `role_keys` covers.
+    pub(crate) loopback: Option<Arc<LoopbackEndpoint>>,
 }
 
 /// The version of each source.
@@ -53,6 +56,9 @@ impl<'a> ProcessEnvironment<'a> {
         // The role's key takes precedence over the placeholder key for `@connections`.
         for (name, value) in sources.extra.iter().flat_map(|extra| extra.variables(function)) {
             variables.entry(name.to_owned()).or_insert(value);
+        }
+        if let Some(endpoint) = &sources.loopback {
+            loopback::variables::add(endpoint, function, &mut variables);
         }
         Self { sources, function, versions, variables, missing_key }
     }

@@ -4,7 +4,7 @@ use std::sync::Arc;
 
 use futures_util::future::LocalBoxFuture;
 use sluice_compile::{LocalFunction, Teams};
-use sluice_pipeline::{LocalEvent, LocalFunctions, NotQueued, Outcome, Running};
+use sluice_pipeline::{LocalEvent, LocalFunctions, NotQueued, Outcome, ProcessWait, Running};
 use sluice_proto::raft::Table;
 use sluice_telemetry::Counter;
 use tokio::sync::{mpsc, oneshot};
@@ -12,18 +12,27 @@ use tokio::sync::{mpsc, oneshot};
 use crate::error::error;
 use crate::events::backlog::{AsyncEvent, Backlog};
 use crate::events::store::EventStore;
+use crate::metrics::FunctionMetrics;
 use crate::pool::{Call, OwningTeam};
 
 /// The handle through which traffic threads invoke this node's functions.
 #[derive(Debug, Clone)]
 pub struct Functions {
     pub(crate) calls: mpsc::Sender<(Call, OwningTeam)>,
+    pub(crate) is_nested: bool,
     pub(crate) store: EventStore,
     pub(crate) backlog: Backlog,
     pub(crate) throttled: Counter,
+    pub(crate) metrics: FunctionMetrics,
 }
 
 impl Functions {
+    /// Returns a handle for calls that this node's functions make. They are throttled instead of waiting for their callers' processes.
+    #[must_use]
+    pub fn for_nested_calls(&self) -> Self {
+        Self { is_nested: true, ..self.clone() }
+    }
+
     fn admit(&self, teams: &Teams, function: &Arc<LocalFunction>, event: LocalEvent) -> Result<AsyncEvent, NotQueued> {
         let owner = teams.owner_id(Table::Function, &function.document.function_name);
         let admitted =
@@ -39,16 +48,31 @@ impl LocalFunctions for Functions {
     }
 
     fn invoke_for_owner(&self, teams: &Teams, function: &Arc<LocalFunction>, event: LocalEvent) -> Running {
-        let (reply, outcome) = oneshot::channel();
+        self.invoke_recording_wait(teams, function, event, ProcessWait::default())
+    }
+
+    fn invoke_recording_wait(
+        &self,
+        teams: &Teams,
+        function: &Arc<LocalFunction>,
+        event: LocalEvent,
+        wait: ProcessWait,
+    ) -> Running {
         let team = teams.function_owner(&function.document.function_name).cloned();
-        let sent = self.calls.try_send((Call { function: Arc::clone(function), event, reply }, team));
-        let is_sent = sent.inspect_err(|_| self.throttled.increment(1)).is_ok();
-        Box::pin(async move {
-            if !is_sent {
-                return Outcome::Throttled;
-            }
-            outcome_of(outcome).await
-        })
+        let (reply, outcome) = self.metrics.channel(function, team.as_deref(), &event);
+        let sent = self
+            .calls
+            .try_send((Call { function: Arc::clone(function), event, reply, wait, is_nested: self.is_nested }, team));
+        if let Err(rejected) = sent {
+            self.throttled.increment(1);
+            drop(rejected.into_inner().0.reply.send(Outcome::Throttled));
+        }
+        Box::pin(outcome_of(outcome))
+    }
+
+    fn count_throttle(&self, teams: &Teams, function: &Arc<LocalFunction>, event: &LocalEvent) {
+        let team = teams.function_owner(&function.document.function_name).map(Arc::as_ref);
+        drop(self.metrics.channel(function, team, event).0.send(Outcome::Throttled));
     }
 
     fn enqueue(&self, function: &Arc<LocalFunction>, event: LocalEvent) -> Result<(), NotQueued> {

@@ -2,11 +2,13 @@
 //!
 //! Traffic threads only enqueue events and never wait for queue capacity. All other work happens on the runtime that runs the [`Host`].
 //!
-//! The node's process limit is never exceeded. If a call needs a new process at the limit, the longest-idle process is stopped. If none is
-//! idle, a busy function gives up a process to a function that has none. See `process` for the life cycle of one process.
+//! The node's limits are never exceeded. `capacity` decides whether a process fits, and `scheduling` makes room for one that does not. See
+//! `process` for the life cycle of one process.
 
+mod batches;
 mod capacity;
 mod events;
+mod scheduling;
 mod team_limit;
 
 use std::collections::{HashMap, hash_map::Entry};
@@ -21,10 +23,11 @@ use sluice_sign::Signer;
 use sluice_telemetry::{Counter, Gauge, Metrics, bound, metric};
 use tokio::sync::{mpsc, watch};
 use tokio::task::JoinSet;
-use tokio::time::{MissedTickBehavior, interval};
+use tokio::time::{MissedTickBehavior, interval, sleep_until};
 use tokio_util::{sync::CancellationToken, task::AbortOnDropHandle};
 use tracing::warn;
 
+use self::{capacity::Capacity, scheduling::WaitingPools};
 use crate::FunctionSettings;
 use crate::archives::{Archives, Finished};
 use crate::code::Code;
@@ -41,8 +44,11 @@ use crate::isolation::{HiddenPaths, Isolation};
 use crate::logs::Logs;
 use crate::logs::owner::OutputOwner;
 use crate::logs::printed::Sinks;
+use crate::metrics::FunctionMetrics;
 use crate::pool::{Call, OwningTeam, Pool};
 use crate::process::{News, Start};
+use crate::queues::{QueuePolling, admission::BatchAdmission};
+use crate::runtime::interpreters;
 use crate::runtime::program::first_missing_runtime;
 use crate::runtime::role::{CredentialAccess, RoleKeys};
 use crate::warden::Warden;
@@ -79,19 +85,16 @@ pub struct Host {
     processes: JoinSet<()>,
     /// The number of function processes that have started and not yet exited.
     running: usize,
-    /// Whether the host is waiting for a process to exit, so that another one can start within the node's process limit.
-    makes_room: bool,
+    capacity: Capacity,
+    waiting: WaitingPools,
+    batches: BatchAdmission,
+    queue_polling: Option<QueuePolling>,
     /// The version of the configuration from which the pools' teams were read.
     teams_version: Option<u64>,
-    has_teams: bool,
-    memory_bytes_max: Option<u64>,
-    /// Whether a function has found no capacity for a process since the last one was reconsidered.
-    lacks_capacity: bool,
-    /// For each team, the function whose process is being stopped because of the team's limit.
-    team_evictions: HashMap<Arc<str>, Digest>,
     counts: Gauge,
     throttled: Counter,
     crowded: Counter,
+    metrics: FunctionMetrics,
 }
 
 impl Host {
@@ -110,6 +113,7 @@ impl Host {
             health: watch::Sender::default(),
             environment: EnvironmentSources::default(),
             isolation: Arc::new(Isolation::new(&settings, Mechanisms::default(), None)),
+            capacity: Capacity { processes_max: settings.processes_max, ..Capacity::default() },
             store: store.clone(),
             recovered,
             settings,
@@ -125,17 +129,16 @@ impl Host {
             pools: HashMap::new(),
             processes: JoinSet::new(),
             running: 0,
-            makes_room: false,
+            waiting: WaitingPools::default(),
+            batches: BatchAdmission::default(),
+            queue_polling: None,
             teams_version: None,
-            has_teams: false,
-            memory_bytes_max: None,
-            lacks_capacity: false,
-            team_evictions: HashMap::new(),
             counts: metrics.gauge(&metric::FUNCTION_PROCESSES, &[]),
             throttled: throttled.clone(),
             crowded: metrics.counter(&metric::BOUNDS_HIT, &[bound::FUNCTIONS]),
+            metrics: FunctionMetrics::default(),
         };
-        (Functions { calls: calling, store, backlog, throttled }, host)
+        (Functions { is_nested: false, calls: calling, store, backlog, throttled, metrics: host.metrics() }, host)
     }
 
     /// Confines function processes with `mechanisms`. Without this, they have all the rights of their user.
@@ -173,6 +176,13 @@ impl Host {
         self
     }
 
+    /// Points the AWS SDKs of functions to `endpoint`, for the services that the cluster serves.
+    #[must_use]
+    pub fn with_loopback(mut self, endpoint: Arc<crate::loopback::endpoint::LoopbackEndpoint>) -> Self {
+        self.environment.loopback = Some(endpoint);
+        self
+    }
+
     /// Gives functions the keys and endpoints of their roles' credentials in `source`.
     #[must_use]
     pub fn with_role_keys(mut self, source: Arc<dyn SnapshotSource>, signer: Signer, access: CredentialAccess) -> Self {
@@ -185,6 +195,11 @@ impl Host {
         self.logs.clone()
     }
 
+    /// Returns a handle to the functions' metrics.
+    pub fn metrics(&self) -> FunctionMetrics {
+        self.metrics.clone()
+    }
+
     /// Returns the asynchronous events that have not finished.
     pub fn backlog(&self) -> Backlog {
         self.backlog.clone()
@@ -195,9 +210,13 @@ impl Host {
         self.logs.owner = OutputOwner::new(Arc::clone(&source));
         let _refresh =
             self.environment.role_keys.clone().map(|keys| AbortOnDropHandle::new(tokio::spawn(keys.refresh())));
+        let report = interpreters::report(Arc::clone(&self.isolation), self.health.clone());
+        let _report = AbortOnDropHandle::new(tokio::spawn(report));
+        let _pollers = self.start_pollers(&source);
         let mut looks = interval(LOOK_EVERY);
         looks.set_missed_tick_behavior(MissedTickBehavior::Delay);
         loop {
+            let measured_until = self.waiting.measured_until;
             // Cancel safe: a cancelled branch leaves its message in the queue.
             tokio::select! {
                 Some((call, team)) = self.calls.recv() => self.take(call, team, &*source),
@@ -214,8 +233,11 @@ impl Host {
                     self.queue.finish(event, &outcome, Instant::now());
                     self.start_events(&*source);
                 }
+                request = self.batches.next() => self.serve_pollers(request, &*source),
                 Some(download) = self.archives.finished() => self.finish_download(download, &*source),
+                Some(()) = async { sleep_until(measured_until?.into()).await; Some(()) } => self.end_measurements(),
                 _ = looks.tick() => {
+                    self.check_stalls();
                     self.look(&*source);
                     self.retry_events(&*source);
                     self.report_health();
@@ -258,6 +280,7 @@ impl Host {
             first_missing_runtime(self.pools.values().map(|pool| &pool.installed.function.document).collect());
         self.health.send_modify(|health| {
             health.function_code_error = first;
+            health.provisioning = self.provisioning(Instant::now());
             health.function_runtime_error = missing.unwrap_or_default();
         });
     }
@@ -272,35 +295,29 @@ impl Host {
         }
         self.follow_teams(source);
         let Some(pool) = self.pools.get_mut(&digest) else { return };
+        let was_blocked = pool.limit().is_some() && pool.is_called();
         let rejected = if pool.is_disabled() { Some(call) } else { pool.take(call) };
         if let Some(refused) = rejected {
             self.throttled.increment(1);
             drop(refused.reply.send(Outcome::Throttled));
         }
-        self.start_wanted(digest);
+        if !was_blocked {
+            self.start_wanted(digest);
+        }
     }
 
     fn hear(&mut self, digest: Digest, news: News) {
         let now = Instant::now();
-        // At the process limit, other functions may be waiting for a process to exit or become idle.
-        let was_full = std::mem::take(&mut self.lacks_capacity) || self.running >= self.settings.processes_max;
-        let full_team = self.full_team(digest);
-        if matches!(news, News::Ended | News::Failed(_)) {
-            self.team_evictions.retain(|_, evicted| *evicted != digest);
-            (self.running, self.makes_room) = (self.running - 1, false);
+        let has_exited = matches!(news, News::Ended | News::Failed(_));
+        if has_exited {
+            self.running -= 1;
             self.counts.set(self.running as f64);
         }
-        let may_be_given_up = matches!(news, News::Ready(_)) && was_full && !self.makes_room;
-        let is_given_up = may_be_given_up && self.is_process_claimed(now);
-        self.makes_room |= is_given_up;
-        let is_given_up = is_given_up
-            || (matches!(news, News::Ready(_))
-                && full_team.as_ref().is_some_and(|team| self.yields_to_team(digest, team, now)));
+        let must_yield = matches!(news, News::Ready(_)) && self.must_yield(digest, now);
         let pool = self.pools.get_mut(&digest).expect("a pool stays for as long as it has a process");
         match news {
             News::Began(give) => pool.began(give, now),
-            // Dropping the sender stops the process, which then reports `News::Ended`.
-            News::Ready(give) if is_given_up => drop(give),
+            News::Ready(give) if must_yield => pool.stop(give),
             News::Ready(give) => pool.ready(give, now),
             News::Returned(call) => pool.take_back(call),
             News::Ended => pool.ended(),
@@ -309,19 +326,21 @@ impl Host {
                     let (function, failure) = (&pool.installed.function.document.function_name, &*failure);
                     warn!(%function, failure = %String::from_utf8_lossy(failure), "function failed to start");
                 }
+                if let Some(call) = pool.oldest_call() {
+                    self.logs.report_unstarted(&call.function, &call.event.request_id);
+                }
                 pool.failed(failure, now);
             }
         }
-        if !was_full && full_team.is_none() {
-            return self.start_wanted(digest);
+        let has_freed = has_exited || pool.idle_since().is_some();
+        if has_freed && !self.waiting.blocked.is_empty() {
+            self.unblock_pools(digest, now);
+        } else if has_freed || pool.limit().is_none() {
+            self.start_wanted(digest);
         }
-        let wanting = self.pools.iter().filter(|(_, pool)| pool.wants_process(now));
-        let mut wanting: Vec<_> = wanting.map(|(digest, pool)| (pool.turn(now), *digest)).collect();
-        wanting.sort_unstable_by_key(|(turn, _)| *turn);
-        wanting.into_iter().for_each(|(_, digest)| self.start_wanted(digest));
     }
 
-    /// Starts the processes that a function needs, up to the node's process limit.
+    /// Starts the processes that a function needs, within the limits.
     fn start_wanted(&mut self, digest: Digest) {
         if let Some(pool) = self.pools.get_mut(&digest).filter(|pool| pool.is_disabled()) {
             return pool.throttle_waiting();
@@ -330,29 +349,13 @@ impl Host {
         while let Some(pool) = self.pools.get(&digest).filter(|pool| pool.wants_process(now)) {
             // Calls wait here, so that a slow download holds none of the node's processes.
             let missing = pool.archives().filter(|archive| !self.archives.demand(archive, now)).count();
-            if missing > 0 || self.waits_for_team(digest, now) {
+            if missing > 0 {
+                return pool.explain_wait("the data node was still downloading the function's code");
+            }
+            if !self.acquire_capacity(digest, now) {
                 return;
             }
-            let has_capacity = self.has_capacity_for(digest);
             let Some(pool) = self.pools.get_mut(&digest) else { return };
-            if !has_capacity {
-                self.lacks_capacity = true;
-                self.crowded.increment(1);
-                // Evict a process only for a waiting call, not for provisioned concurrency: the victim may be provisioned too.
-                if !pool.is_called() {
-                    return;
-                }
-                pool.crowded(now);
-                // This function runs again when the evicted process reports its exit.
-                let idle = self.pools.values_mut().filter(|pool| pool.idle_since().is_some());
-                if !self.makes_room
-                    && let Some(pool) = idle.min_by_key(|pool| pool.idle_since())
-                {
-                    pool.end_one();
-                    self.makes_room = true;
-                }
-                return;
-            }
             pool.started();
             self.running += 1;
             self.counts.set(self.running as f64);
@@ -364,6 +367,7 @@ impl Host {
                 Start { installed, owner: pool.owner(), warden, isolation, logs, folder, user, news, environment };
             self.processes.spawn(start.run());
         }
+        self.defer_growth(digest, now);
     }
 
     /// Reconciles the process pools with the current configuration, and stops processes whose idle timeout has expired.
@@ -378,7 +382,8 @@ impl Host {
         let current: HashMap<_, _> = served.snapshot.local_functions().map(|one| (one.digest, one)).collect();
         for (digest, pool) in &mut self.pools {
             pool.remove_abandoned();
-            if current.contains_key(digest) {
+            if let Some(function) = current.get(digest) {
+                pool.configure(function);
                 pool.end_idle(self.settings.idle, now);
             } else {
                 pool.retire();
@@ -396,11 +401,10 @@ impl Host {
         }
         self.update_teams(&served.snapshot);
         self.trim_teams();
-        // A replaced function starts a process only for a call that still waits.
-        let wanting = self.pools.iter().filter(|(digest, pool)| current.contains_key(*digest) || pool.is_called());
-        for digest in wanting.map(|(digest, _)| *digest).collect::<Vec<_>>() {
-            self.start_wanted(digest);
-        }
+        self.waiting.blocked.clear();
+        let mut pools: Vec<_> = self.pools.iter().map(|(digest, pool)| (pool.turn(now), *digest)).collect();
+        pools.sort_unstable_by_key(|(turn, _)| *turn);
+        pools.into_iter().for_each(|(_, digest)| self.start_wanted(digest));
         self.pools.values().flat_map(Pool::archives).for_each(|archive| self.archives.prefetch(archive, now));
         self.archives.remove_unused(now);
     }

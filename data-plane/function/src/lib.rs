@@ -9,6 +9,7 @@
 //!   node exits for any reason.
 //!
 //! `runtime` prepares a process's layers, command and keys, `isolation` confines it, and `events` holds asynchronous invocations.
+//! `queues` polls the SQS queues of event source mappings.
 
 mod archives;
 mod code;
@@ -22,9 +23,12 @@ mod host;
 mod isolation;
 mod launch;
 mod logs;
+mod loopback;
 mod memory;
+mod metrics;
 mod pool;
 mod process;
+mod queues;
 mod response_stream;
 mod runtime;
 mod runtime_api;
@@ -38,10 +42,22 @@ pub use host::Host;
 pub use isolation::HiddenPaths;
 pub use launch::{FunctionUser, launch_if_asked};
 pub use logs::Logs;
+pub use loopback::{
+    control::ControlClient,
+    endpoint::{LoopbackCall, LoopbackEndpoint, LoopbackListener, LoopbackService},
+    outside::OutsideClient,
+    services::AwsServices,
+    variables::PLACEHOLDER_KEY,
+};
+pub use metrics::{FunctionMetrics, FunctionTotals};
+pub use queues::QueuePolling;
 pub use runtime::role::{CredentialAccess, has_own_credentials};
 
 use std::path::PathBuf;
 use std::time::Duration;
+
+/// A Node.js module that makes version 2 of the AWS SDK for JavaScript use `AWS_ENDPOINT_URL`.
+pub const SDK_V2_PRELOAD: &str = include_str!("runtime/clients/sdk_v2.cjs");
 
 /// A node's settings for running functions.
 #[derive(Debug, Clone)]

@@ -1,75 +1,106 @@
-//! An in-memory buffer of recent function output.
+//! The recent log events of a node's functions, in memory.
 //!
-//! Each line is tagged with the request that its process was handling. Only the newest [`LOG_BYTES_MAX`] bytes per function are retained.
-//! The buffer is lost on restart; `printed` sends each request's output to the control nodes for storage.
+//! `output` reads a process's pipe, `framing` splits it into entries, and `writer` puts them in the function's `buffer`, with the `platform`
+//! events of each invocation. The buffer is lost on restart; `printed` sends each request's output to the control nodes for storage.
 
+mod buffer;
+mod framing;
+mod level;
 pub(crate) mod output;
 pub(crate) mod owner;
+pub(crate) mod platform;
 pub(crate) mod printed;
+mod source;
+pub(crate) mod writer;
 
-use std::collections::{BTreeMap, VecDeque};
+use std::collections::BTreeMap;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::{SystemTime, UNIX_EPOCH};
 
+use sluice_compile::LocalFunction;
 use sluice_proto::admin::LogEvent;
 
+use self::buffer::{Buffer, Header, Message, Selection};
 use self::owner::OutputOwner;
-use self::printed::Sinks;
+use self::platform::PlatformEvent;
+use self::printed::{Sinks, lines};
 
-/// Maximum bytes of buffered log lines per function.
-const LOG_BYTES_MAX: usize = 256 * 1024;
-/// The overhead in bytes counted for each line, in addition to its text.
-const LINE_BYTES: usize = 128;
+/// The size of an invocation's log tail, as on AWS.
+const TAIL_BYTES: usize = 4 * 1024;
 
 /// The logs of a node's functions. Clones share them.
 #[derive(Debug, Clone, Default)]
 pub struct Logs {
-    by_function: Arc<Mutex<BTreeMap<String, Log>>>,
+    by_function: Arc<Mutex<BTreeMap<String, Buffer>>>,
     pub(crate) sinks: Sinks,
     /// The owner of the lines that this clone writes.
     pub(crate) owner: OutputOwner,
 }
 
-#[derive(Debug, Default)]
-struct Log {
-    events: VecDeque<LogEvent>,
-    bytes: usize,
+fn now_ms() -> u64 {
+    let since = SystemTime::now().duration_since(UNIX_EPOCH).unwrap_or_default();
+    u64::try_from(since.as_millis()).unwrap_or(u64::MAX)
 }
 
 impl Logs {
-    /// Returns the buffered log lines of `function`, oldest first.
+    /// Returns the buffered output of `function`, oldest first.
     pub fn of(&self, function: &str) -> Vec<LogEvent> {
-        self.lock().get(function).map(|log| log.events.iter().cloned().collect()).unwrap_or_default()
+        self.lock().get(function).map(|buffer| buffer.events(Selection::Output, None)).unwrap_or_default()
     }
 
-    /// Returns the lines that any function logged for `request_id`, oldest first.
+    /// Like [`Self::of`], with the events that describe each invocation, such as `START`, `END` and `REPORT`.
+    pub fn with_platform_events(&self, function: &str) -> Vec<LogEvent> {
+        self.lock().get(function).map(|buffer| buffer.events(Selection::All, None)).unwrap_or_default()
+    }
+
+    /// Returns the output of any function for `request_id`, oldest first. It is split into lines, like the stored execution log.
     pub fn of_request(&self, request_id: &str) -> Vec<LogEvent> {
-        let logs = self.lock();
         let mut events = Vec::new();
-        for (name, log) in logs.iter() {
-            let matching = log.events.iter().filter(|event| event.request_id == request_id);
-            events.extend(matching.map(|event| LogEvent { function_name: name.clone(), ..event.clone() }));
+        for (name, buffer) in self.lock().iter() {
+            for event in buffer.events(Selection::Output, Some(request_id)) {
+                let LogEvent { timestamp, owner_id, message, .. } = event;
+                events.extend(lines(&message).map(|line| LogEvent {
+                    timestamp,
+                    message: line.to_owned(),
+                    request_id: request_id.to_owned(),
+                    function_name: name.clone(),
+                    owner_id: owner_id.clone(),
+                    ..LogEvent::default()
+                }));
+            }
         }
         events.sort_by_key(|event| event.timestamp);
         events
     }
 
-    /// Appends a line and returns its timestamp, in Unix milliseconds.
+    /// Returns the end of an invocation's events as text, or `None` if the invocation is unknown. AWS: `LogResult`.
+    pub fn tail(&self, request_id: &str) -> Option<String> {
+        let logs = self.lock();
+        let buffer = logs.values().find(|buffer| buffer.has_invocation(request_id))?;
+        let events = buffer.events(Selection::All, Some(request_id));
+        drop(logs);
+        let mut text: String = events.iter().flat_map(|event| [&*event.prefix, &*event.message, "\n"]).collect();
+        let start = (text.len().saturating_sub(TAIL_BYTES)..text.len()).find(|index| text.is_char_boundary(*index));
+        Some(text.split_off(start.unwrap_or(0)))
+    }
+
+    /// Appends a message of the node and returns its timestamp, in Unix milliseconds.
     pub(crate) fn write(&self, function: &str, request_id: &str, message: &str) -> u64 {
-        let since = SystemTime::now().duration_since(UNIX_EPOCH).unwrap_or_default();
-        let timestamp = u64::try_from(since.as_millis()).unwrap_or(u64::MAX);
-        let (message, request_id) = (message.to_owned(), request_id.to_owned());
-        let owner_id = self.owner.id().map(|id| id.to_string()).unwrap_or_default();
-        let mut logs = self.lock();
-        let log = logs.entry(function.to_owned()).or_default();
-        log.bytes += LINE_BYTES + message.len();
-        log.events.push_back(LogEvent { timestamp, message, request_id, owner_id, ..LogEvent::default() });
-        while log.bytes > LOG_BYTES_MAX
-            && let Some(oldest) = log.events.pop_front()
-        {
-            log.bytes -= LINE_BYTES + oldest.message.len();
-        }
-        timestamp
+        let time_ms = now_ms();
+        let header = Header { time_ms, request_id: request_id.into(), owner: self.owner.id(), source: None };
+        let message = Message { text: message.into(), level: None, prefix_bytes: 0 };
+        self.update(function, |buffer| buffer.push_output(header, message));
+        time_ms
+    }
+
+    /// Logs an invocation that fails because its process did not start. As on Lambda, it has the duration of the initialization.
+    pub(crate) fn report_unstarted(&self, function: &LocalFunction, request_id: &str) {
+        self.update(&function.document.function_name, |buffer| {
+            let Some((header, report)) = buffer.last_init_failure(&function.version) else { return };
+            let header = Header { time_ms: now_ms(), request_id: request_id.into(), ..header };
+            buffer.push_platform(header.clone(), PlatformEvent::Start);
+            buffer.push_platform(header, PlatformEvent::Report(report));
+        });
     }
 
     /// Flushes pending per-request output to the log sinks. Call this about once a second, and before the node stops.
@@ -82,13 +113,22 @@ impl Logs {
         self.lock().retain(|function, _| is_there(function));
     }
 
-    fn lock(&self) -> MutexGuard<'_, BTreeMap<String, Log>> {
+    fn update(&self, function: &str, change: impl FnOnce(&mut Buffer)) {
+        let mut logs = self.lock();
+        match logs.get_mut(function) {
+            Some(buffer) => change(buffer),
+            None => change(logs.entry(function.to_owned()).or_default()),
+        }
+    }
+
+    fn lock(&self) -> MutexGuard<'_, BTreeMap<String, Buffer>> {
         self.by_function.lock().unwrap_or_else(PoisonError::into_inner)
     }
 }
 
 #[cfg(test)]
 mod tests {
+    use super::buffer::LOG_BYTES_MAX;
     use super::*;
 
     #[test]

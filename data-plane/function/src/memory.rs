@@ -17,6 +17,11 @@ pub(crate) fn exceeds(process: u32, limit_mib: u64) -> bool {
     exceeds_by(resident_kib) && (0..2).all(|_| exceeds_by(proportional_kib))
 }
 
+/// Returns the resident size of a process and its descendants in MiB. It is an upper bound of the memory that they use.
+pub(crate) fn resident_mib(process: u32) -> u64 {
+    family(process).iter().filter_map(|member| resident_kib(member)).sum::<u64>() / 1024
+}
+
 /// Returns the IDs of a process and its descendants.
 pub(crate) fn family(process: u32) -> Vec<String> {
     let (mut family, mut next) = (vec![process.to_string()], 0);

@@ -7,6 +7,8 @@ const net = require('node:net');
 const path = require('node:path');
 const { pathToFileURL } = require('node:url');
 
+const { logError, setRequestId } = require('./console.cjs');
+
 const api = process.env.AWS_LAMBDA_RUNTIME_API;
 const root = process.env.LAMBDA_TASK_ROOT;
 
@@ -72,21 +74,21 @@ function described(error) {
 const SDK_HINT = 'Run `sluice addon install nodejs` on each data node. If the add-on lacks this package, bundle it with the function.';
 
 /** Writes an error to the log; returns it as Lambda describes it. */
-function written(error) {
+function written(error, heading = 'Invoke Error') {
   const said = described(error);
   if (/Cannot find (module|package) '@aws-sdk\//.test(said.errorMessage)) {
     said.errorMessage += `\n${SDK_HINT}`;
     console.error(SDK_HINT);
   }
-  console.error(said.trace.length > 0 ? said.trace.join('\n') : `${said.errorType}: ${said.errorMessage}`);
+  logError(heading, error);
   return said;
 }
 
 /** What has failed, as a place of the Runtime API; nothing while an event is waited for. */
 let failing = 'init/error';
 
-function fail(error) {
-  const said = written(error);
+function fail(error, heading) {
+  const said = written(error, heading);
   // A name may hold anything.
   const type = String(said.errorType).replace(/[^\w.]/g, '');
   return exchange('POST', failing, JSON.stringify(said), `lambda-runtime-function-error-type: ${type}\r\n`);
@@ -345,6 +347,7 @@ async function serve(handler) {
     const { headers, text } = await next;
     const event = `invocation/${headers['lambda-runtime-aws-request-id']}`;
     failing = `${event}/error`;
+    setRequestId(headers['lambda-runtime-aws-request-id']);
     process.env._X_AMZN_TRACE_ID = headers['lambda-runtime-trace-id'] ?? '';
     // What is waited for now is the handler's.
     socket.unref();
@@ -372,12 +375,13 @@ async function serve(handler) {
 
 /** What nobody has caught ends the process, and fails the event that it has. */
 function fatal(error) {
+  const heading = error?.name === 'Runtime.UnhandledPromiseRejection' ? 'Unhandled Promise Rejection' : 'Uncaught Exception';
   if (failing === undefined) {
-    written(error);
+    written(error, heading);
     process.exit(1);
   }
   socket.ref();
-  fail(error).finally(() => process.exit(1));
+  fail(error, heading).finally(() => process.exit(1));
 }
 
 process.on('beforeExit', () => whenEmpty());

@@ -1,7 +1,9 @@
 //! Tracks the processes of one function and the calls waiting for them. Does no I/O and reads no clock.
 //!
 //! A call goes to the most recently used process, so surplus processes reach their idle timeout. The pool never exceeds the function's
-//! concurrency limit. Apart from provisioned concurrency, it starts at most one process per waiting call.
+//! reserved concurrency. `demand` decides when it wants another process.
+
+mod demand;
 
 use std::collections::VecDeque;
 use std::sync::Arc;
@@ -9,20 +11,20 @@ use std::time::{Duration, Instant};
 
 use bytes::Bytes;
 use sluice_compile::{CompiledTeam, LocalFunction};
-use sluice_model::{function::all_code, limits, owner::OwnerId};
-use sluice_pipeline::{LocalEvent, Outcome};
-use sluice_proto::model::Function;
+use sluice_model::{function::all_code, owner::OwnerId};
+use sluice_pipeline::{LocalEvent, Outcome, ProcessWait};
 use tempfile::TempDir;
 use tokio::sync::{OnceCell, oneshot};
 
+use self::demand::Demand;
+pub(crate) use self::demand::{Limit, reservation};
 use crate::code::Code;
+use crate::metrics::Reply;
 
 /// Maximum calls per function that may wait for a process.
 const WAITING_MAX: usize = 1_000;
 /// The backoff before starting provisioned processes again after a failed start.
 const REST: Duration = Duration::from_secs(10);
-/// How long a function with no process waits for a free slot before it takes one from a busy function.
-const CLAIM_AFTER: Duration = Duration::from_secs(1);
 
 /// The team that owns a function, according to a snapshot that contains the function. `None` is the platform.
 pub(crate) type OwningTeam = Option<Arc<CompiledTeam>>;
@@ -32,7 +34,19 @@ pub(crate) type OwningTeam = Option<Arc<CompiledTeam>>;
 pub(crate) struct Call {
     pub(crate) function: Arc<LocalFunction>,
     pub(crate) event: LocalEvent,
-    pub(crate) reply: oneshot::Sender<Outcome>,
+    pub(crate) reply: Reply,
+    pub(crate) wait: ProcessWait,
+    /// Whether the caller is a function on this node, which holds a process while it waits.
+    pub(crate) is_nested: bool,
+}
+
+impl Call {
+    /// Discards a call whose caller has stopped waiting. It counts as a throttle, unless it only waited for a cold start.
+    fn abandon(self) {
+        if self.wait.has_cause() {
+            drop(self.reply.send(Outcome::Throttled));
+        }
+    }
 }
 
 /// The configuration and code that all processes of a function share.
@@ -53,14 +67,16 @@ pub(crate) struct Pool {
     pub(crate) is_displaced: bool,
     /// Idle processes, longest idle first.
     idle: Vec<Idle>,
+    /// Nested calls come first, because their callers may hold all of this pool's processes.
     waiting: VecDeque<Call>,
     /// The number of processes that are still initializing.
     starting: usize,
-    /// The total number of processes, including those that are initializing or idle.
+    /// The number of processes that the pool has stopped, and that have not exited yet.
+    pub(crate) stopping: usize,
+    /// The total number of processes, including those that are initializing, idle or stopping.
     pub(crate) running: usize,
     rests_until: Option<Instant>,
-    /// When this function, which has no process, began waiting for a slot under the node's process limit.
-    crowded_since: Option<Instant>,
+    demand: Demand,
 }
 
 #[derive(Debug)]
@@ -72,6 +88,7 @@ struct Idle {
 
 impl Pool {
     pub(crate) fn new(function: Arc<LocalFunction>) -> Self {
+        let demand = Demand::new(&function);
         let installed = Arc::new(Installed { function, code: OnceCell::new() });
         let (idle, waiting) = (Vec::new(), VecDeque::new());
         Self {
@@ -83,7 +100,8 @@ impl Pool {
             starting: 0,
             running: 0,
             rests_until: None,
-            crowded_since: None,
+            stopping: 0,
+            demand,
         }
     }
 
@@ -111,13 +129,19 @@ impl Pool {
         if self.waiting.len() >= WAITING_MAX {
             return Some(call);
         }
-        self.waiting.push_back(call);
+        self.begin_wait(&call);
+        if call.is_nested {
+            self.waiting.insert(self.nested_calls(), call);
+        } else {
+            self.waiting.push_back(call);
+        }
         None
     }
 
     /// Reassigns a call that a process returned unhandled. If no process is idle, the call goes to the front of the queue.
     pub(crate) fn take_back(&mut self, call: Call) {
         if let Some(call) = self.give(call) {
+            self.begin_wait(&call);
             self.waiting.push_front(call);
         }
     }
@@ -145,45 +169,9 @@ impl Pool {
 
     /// Removes the queued calls whose callers have stopped waiting.
     pub(crate) fn remove_abandoned(&mut self) {
-        self.waiting.retain(|call| !call.reply.is_closed());
-    }
-
-    /// Returns whether the pool should start another process now.
-    pub(crate) fn wants_process(&self, now: Instant) -> bool {
-        let of = |count: Option<i32>| count.and_then(|count| usize::try_from(count).ok());
-        let document = &self.installed.function.document;
-        let most = processes_max(document);
-        let ahead = of(document.provisioned_concurrent_executions).unwrap_or(0);
-        let is_behind = self.running < ahead && !self.rests(now);
-        self.running < most && (self.is_called() || is_behind)
-    }
-
-    /// Returns whether there are more waiting calls than starting processes.
-    pub(crate) fn is_called(&self) -> bool {
-        self.waiting.len() > self.starting
-    }
-
-    /// Records that the node's process limit prevented this pool from starting a process.
-    pub(crate) fn crowded(&mut self, now: Instant) {
-        if self.running == 0 {
-            self.crowded_since.get_or_insert(now);
-        }
-    }
-
-    /// Returns whether this pool has waited long enough to take a process slot from another function. If so, the wait restarts.
-    pub(crate) fn claims_process(&mut self, now: Instant) -> bool {
-        self.forget_those_who_gave_up();
-        let is_due = self.crowded_since.is_some_and(|since| now.duration_since(since) >= CLAIM_AFTER);
-        let claims = is_due && self.is_called();
-        if claims || self.waiting.is_empty() {
-            self.crowded_since = claims.then_some(now);
-        }
-        claims
-    }
-
-    /// Returns the sort key for assigning free process slots: fewest processes first, then longest wait.
-    pub(crate) fn turn(&self, now: Instant) -> (usize, Instant) {
-        (self.running, self.crowded_since.unwrap_or(now))
+        let (abandoned, waiting) = self.waiting.drain(..).partition::<VecDeque<_>, _>(|call| call.reply.is_closed());
+        abandoned.into_iter().for_each(Call::abandon);
+        self.waiting = waiting;
     }
 
     /// Returns whether the pool is backing off after a failed process start.
@@ -193,7 +181,8 @@ impl Pool {
 
     /// Records that a process is starting.
     pub(crate) fn started(&mut self) {
-        (self.starting, self.running, self.crowded_since) = (self.starting + 1, self.running + 1, None);
+        (self.starting, self.running) = (self.starting + 1, self.running + 1);
+        self.demand.record_start();
     }
 
     /// Records that a process has initialized and is ready for its first call.
@@ -207,26 +196,37 @@ impl Pool {
         self.forget_those_who_gave_up();
         match self.waiting.pop_front() {
             Some(call) => {
+                call.wait.end(now);
+                self.demand.record_dispatch();
                 if let Err(call) = give.send(call) {
+                    self.begin_wait(&call);
                     self.waiting.push_front(call);
                 }
             }
-            None => self.idle.push(Idle { give, since: now }),
+            None => {
+                self.idle.push(Idle { give, since: now });
+                self.demand.record_idle();
+            }
         }
     }
 
     /// Drops calls from the front of the queue whose callers have stopped waiting.
     fn forget_those_who_gave_up(&mut self) {
         while self.waiting.front().is_some_and(|call| call.reply.is_closed()) {
-            self.waiting.pop_front();
+            self.waiting.pop_front().into_iter().for_each(Call::abandon);
         }
     }
 
     /// Records that a process has exited.
     pub(crate) fn ended(&mut self) {
-        self.running -= 1;
+        (self.running, self.stopping) = (self.running - 1, self.stopping.saturating_sub(1));
         // Remove a process that died while idle. Otherwise the host could evict it and wait for a second exit report.
         self.idle.retain(|idle| !idle.give.is_closed());
+    }
+
+    /// Returns the call that a failed process start would fail.
+    pub(crate) fn oldest_call(&self) -> Option<&Call> {
+        self.waiting.front()
     }
 
     /// Records a failed process start, begins the backoff, and fails the oldest waiting call with `error`.
@@ -240,15 +240,15 @@ impl Pool {
 
     /// Stops processes that have been idle for at least `long`, without going below the provisioned concurrency.
     pub(crate) fn end_idle(&mut self, long: Duration, now: Instant) {
-        let ahead = self.installed.function.document.provisioned_concurrent_executions.unwrap_or(0);
-        let spare = self.running.saturating_sub(usize::try_from(ahead).unwrap_or(0));
-        let over = self.idle.iter().take(spare).take_while(|idle| now.duration_since(idle.since) >= long).count();
-        self.idle.drain(..over);
+        let spare = self.idle.iter().take(self.spare_idle());
+        let over = spare.take_while(|idle| now.duration_since(idle.since) >= long).count();
+        self.stopping += self.idle.drain(..over).count();
     }
 
     /// Stops all idle processes after the function was changed or deleted.
     pub(crate) fn retire(&mut self) {
-        self.idle.clear();
+        self.stopping += self.idle.drain(..).count();
+        (self.demand.provisioned, self.demand.set_aside) = (0, 0);
     }
 
     /// Returns when the longest-idle process became idle.
@@ -259,8 +259,39 @@ impl Pool {
     /// Stops the longest-idle process.
     pub(crate) fn end_one(&mut self) {
         if !self.idle.is_empty() {
-            self.idle.remove(0);
+            let idle = self.idle.remove(0);
+            self.stop(idle.give);
         }
+    }
+
+    /// Stops a process that awaits its next call. It then reports its exit.
+    pub(crate) fn stop(&mut self, give: oneshot::Sender<Call>) {
+        drop(give);
+        self.stopping += 1;
+    }
+
+    /// Returns the number of processes that are not stopping.
+    pub(crate) fn live(&self) -> usize {
+        self.running.saturating_sub(self.stopping)
+    }
+
+    /// Returns the number of processes that are initializing or handling a call.
+    pub(crate) fn busy(&self) -> usize {
+        self.live().saturating_sub(self.idle.len())
+    }
+
+    /// Returns the number of processes that the running and waiting calls need.
+    pub(crate) fn needed(&self) -> usize {
+        self.busy() + self.waiting.len().saturating_sub(self.starting)
+    }
+
+    pub(crate) fn waiting_calls(&self) -> usize {
+        self.waiting.len()
+    }
+
+    /// Returns the number of idle processes beyond the provisioned concurrency.
+    pub(crate) fn spare_idle(&self) -> usize {
+        self.idle.len().min(self.live().saturating_sub(self.provisioned()))
     }
 
     /// Returns whether the pool has no processes and no waiting calls.
@@ -269,11 +300,5 @@ impl Pool {
     }
 }
 
-/// Returns how many processes a function may have on one node.
-pub(crate) fn processes_max(function: &Function) -> usize {
-    let reserved = function.reserved_concurrent_executions.and_then(|count| usize::try_from(count).ok());
-    reserved.unwrap_or(limits::FUNCTION_PROCESSES_DEFAULT)
-}
-
 #[cfg(test)]
-mod tests;
+pub(crate) mod tests;

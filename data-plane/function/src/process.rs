@@ -28,10 +28,13 @@ use crate::error_paths::with_lambda_paths;
 use crate::isolation::{Isolation, peer::Session};
 use crate::launch::FunctionUser;
 use crate::logs::Logs;
-use crate::logs::output::Output;
+use crate::logs::output::{Incomplete, Output};
+use crate::logs::platform::Status;
 use crate::logs::printed::Printed;
+use crate::logs::writer::LogWriter;
 use crate::pool::{Call, Installed};
-use crate::runtime::{Directories, clients_directory, layers, program};
+use crate::runtime::hints::{self, Hints};
+use crate::runtime::{Directories, clients_directory, interpreters, layers, program};
 use crate::runtime_api::{Ask, Given, RuntimeApi};
 use crate::warden::Warden;
 
@@ -81,7 +84,9 @@ impl Start {
             Ok(process) => process.serve(&self, environment).await,
             Err(failure) => {
                 self.log(&failure);
-                News::Failed(self.public_error(error("Runtime.InvalidEntrypoint", &failure)))
+                let failure = error("Runtime.InvalidEntrypoint", &failure);
+                LogWriter::new(self.logs.clone(), &self.installed.function).init_failed(&failure);
+                News::Failed(self.public_error(failure))
             }
         };
         self.tell(last).await;
@@ -119,15 +124,16 @@ impl Start {
         });
         let (code, layers) = code.await?;
         let layers = layers.as_ref().map(|layers| layers.path());
-        if layers.is_some_and(|layers| layers.join("extensions").is_dir()) {
-            self.log("a layer has Lambda extensions in /opt/extensions, which Sluice does not run");
-        }
+        let interpreter = interpreters::select(&function.document, layers, &self.isolation).await?;
+        let hints = Hints::new(&function, interpreter.runtime, layers, &self.logs);
         let listener = RuntimeApi::listen().await.map_err(failed)?;
         let address = listener.local_addr().map_err(failed)?;
-        let sandbox = self.isolation.sandbox(code, layers)?;
+        let sandbox = self.isolation.sandbox(&function.document, code, layers)?;
         let (task_root, layer_root) = (sandbox.task_root(), sandbox.layer_root());
         let directories = Directories { node: &self.folder, code: code.folder(), layers, task_root, layer_root };
-        let program = program::build(&function, &environment.variables, directories, address).await?;
+        let mut program = program::build(&function, &environment.variables, directories, address, interpreter).await?;
+        let log = LogWriter::new(self.logs.clone(), &function);
+        program.environment.extend(log.variables());
         let mut command = sandbox.command(program, &self.owner).map_err(failed)?;
         let (output, writer) = Output::new().map_err(failed)?;
         command.stdin(Stdio::null()).stdout(writer.try_clone().map_err(failed)?).stderr(writer);
@@ -143,12 +149,13 @@ impl Start {
             output,
             function,
             logs: self.logs.clone(),
+            log,
             request_id: String::new(),
             printed: Printed::default(),
             last_line: String::new(),
             memory_checked: Instant::now(),
         };
-        Ok(Process { api, program })
+        Ok(Process { api, hints, program })
     }
 }
 
@@ -156,6 +163,7 @@ impl Start {
 #[derive(Debug)]
 struct Process {
     api: RuntimeApi,
+    hints: Hints,
     program: Running,
 }
 
@@ -179,10 +187,12 @@ impl Process {
         let mut next = match self.first(until).await {
             Ok(next) => next,
             Err(failure) => {
+                self.program.init_failed(&failure);
                 self.program.end().await;
-                return News::Failed(start.public_error(failure));
+                return News::Failed(start.public_error(self.hints.start_error(failure)));
             }
         };
+        self.program.initialized();
         let mut is_ready: fn(oneshot::Sender<Call>) -> News = News::Began;
         loop {
             let (give, mut given) = oneshot::channel();
@@ -231,6 +241,7 @@ impl Process {
                 match self.api.asks.recv().await {
                     Some(Ask::Next(next)) => return Ok(next),
                     Some(Ask::InitFailed(failure)) => return Err(failure),
+                    Some(Ask::Extension) => self.hints.add(hints::EXTENSIONS_API),
                     Some(Ask::Take { .. }) => {}
                     None => std::future::pending().await,
                 }
@@ -238,12 +249,17 @@ impl Process {
         };
         match self.program.during(asked, Some(until)).await {
             Ok(asked) => asked,
-            Err(end) => Err(self.program.unstarted(&end)),
+            Err(end) => {
+                if matches!(end, End::TimedOut) {
+                    self.hints.add_for_start_timeout();
+                }
+                Err(self.program.unstarted(&end))
+            }
         }
     }
 
     /// Runs one invocation. `next` delivers the event to the process's pending Runtime API request.
-    async fn answer(&mut self, start: &Start, call: Call, next: oneshot::Sender<Given>) -> After {
+    async fn answer(&mut self, start: &Start, mut call: Call, next: oneshot::Sender<Given>) -> After {
         let (function, time) = (&*call.function, self.program.timeout());
         let given = Given {
             payload: call.event.payload.clone(),
@@ -254,10 +270,13 @@ impl Process {
             trace_id: call.event.trace_id.clone(),
             chunks: call.event.chunks.clone(),
         };
+        // Earlier output does not belong to this event.
+        self.program.read(Incomplete::Emit);
         let (unread, streams) = (self.api.unread(), self.api.streams.started());
         if !self.program.is_alive() || next.send(given).is_err() {
             return After::Returned(call);
         }
+        call.reply.start();
         let until = Instant::now() + time;
         self.program.began(&call.event);
         loop {
@@ -267,9 +286,11 @@ impl Process {
                     if is_it {
                         let status = answered(&outcome);
                         // The output comes first, because a direct invocation returns it with the result.
-                        self.program.read();
+                        self.program.finish(Status::Success);
                         drop(call.reply.send(match outcome {
-                            Outcome::Failed(error) => Outcome::Failed(start.public_error(error)),
+                            Outcome::Failed(error) => {
+                                Outcome::Failed(start.public_error(self.hints.handler_error(error)))
+                            }
                             other => other,
                         }));
                         self.program.hand_over(status);
@@ -281,7 +302,7 @@ impl Process {
                 }
                 // The caller has left, and the function has abandoned its response stream.
                 Ok(Some(Ask::Next(next))) if call.reply.is_closed() && self.api.streams.started() > streams => {
-                    self.program.read();
+                    self.program.finish(Status::Success);
                     self.program.hand_over(StatusCode::OK);
                     return After::Requested(next);
                 }
@@ -292,9 +313,11 @@ impl Process {
             let is_killed = matches!(&end, End::Exited(status) if status.signal().is_some());
             if is_killed && self.api.streams.started() == streams && self.api.unread_at_end().await > unread {
                 // It died before it had read the event.
+                self.program.log.cancel();
+                call.reply.requeue();
                 return After::Returned(call);
             }
-            drop(call.reply.send(Outcome::Failed(self.program.failure(&end))));
+            drop(call.reply.send(Outcome::Failed(self.hints.exit_error(self.program.failure(&end)))));
             self.program.hand_over(StatusCode::BAD_GATEWAY);
             return After::End;
         }

@@ -27,6 +27,7 @@ use tokio_util::task::AbortOnDropHandle;
 use crate::error::error;
 use crate::isolation::peer::Session;
 use crate::response_stream::{self, ResponseStreams};
+use crate::runtime::hints;
 
 /// Maximum bytes of a buffered response, the same as for a remote function. AWS: 6 MB.
 const PAYLOAD_BYTES_MAX: usize = 10 * 1024 * 1024;
@@ -34,6 +35,8 @@ const PAYLOAD_BYTES_MAX: usize = 10 * 1024 * 1024;
 const CONNECTIONS_MAX: usize = 16;
 /// How long to wait for connections to close after the process exits.
 const ENDED_WITHIN: Duration = Duration::from_millis(100);
+/// The second path segments of the Extensions, Logs and Telemetry APIs.
+const EXTENSION_APIS: [&str; 3] = ["extension", "logs", "telemetry"];
 const VERSION: &str = "/2018-06-01/runtime/";
 
 /// A Runtime API request from a function process.
@@ -50,6 +53,8 @@ pub(crate) enum Ask {
     },
     /// The process reports an initialization error.
     InitFailed(Bytes),
+    /// The process has called an API for extensions, and received an error.
+    Extension,
 }
 
 /// An event and its metadata, as delivered to a function process.
@@ -192,6 +197,10 @@ async fn answer(
             let failed = whole(request.into_body()).await.map_or_else(|refused| refused, |(payload, _)| payload);
             drop(asking.send(Ask::InitFailed(failed)).await);
             accepted()
+        }
+        _ if request.uri().path().split('/').nth(2).is_some_and(|api| EXTENSION_APIS.contains(&api)) => {
+            drop(asking.try_send(Ask::Extension));
+            said(StatusCode::NOT_FOUND, error("Extension.NotSupported", hints::EXTENSIONS_API))
         }
         _ => said(StatusCode::NOT_FOUND, error("NotFound", "unknown Runtime API operation")),
     }

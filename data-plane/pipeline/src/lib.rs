@@ -49,7 +49,7 @@ mod util;
 pub use compat::tally;
 #[doc(hidden)]
 pub use compat::{AddressSeat, AnswerBody, Bound, Stories, Story};
-pub use context::local_functions::{LocalEvent, LocalFunctions, NotQueued, Outcome, Running};
+pub use context::local_functions::{LocalEvent, LocalFunctions, NotQueued, Outcome, ProcessWait, Running};
 pub use context::per_core::GatewaySettings;
 pub use context::snapshot::{Served, SnapshotSource};
 pub use context::upgrade::{ClientIo, Upgrade, Upgraded};

@@ -17,6 +17,8 @@ use sluice_pipeline::{Event, Events, Measurement, Measurements};
 use sluice_proto::telemetry::{Figures, Frame, ProtocolCounts, Series, Sketch, Variant};
 use sluice_telemetry::{Counter, Measured, OTHER_KEYS, add_protocol_counts};
 
+use crate::queue::FunctionSource;
+
 /// The maximum encoded size of one metrics message (`Frame`). A second's metrics are split into several messages if necessary.
 const FRAME_BYTES: usize = 256 * 1024;
 /// The number of requests per series and second whose latencies are stored individually. Further ones go into histograms, to limit memory.
@@ -76,6 +78,8 @@ pub(crate) struct MetricsAggregator {
     /// Scratch histograms, reused to encode the latencies of each series that has no histograms of its own.
     shared: Histograms,
     full: Counter,
+    /// Functions aggregate their own series, which only pass through.
+    pub(crate) functions: Option<FunctionSource>,
 }
 
 impl MetricsAggregator {
@@ -84,7 +88,18 @@ impl MetricsAggregator {
         let (stages, series) = (IndexSet::default(), IndexMap::default());
         let (latencies, integration_latencies) = (LatencySamples::default(), LatencySamples::default());
         let (targets, waf_rules, shared) = (HashMap::default(), HashMap::default(), Histograms::default());
-        Self { series_max, stages, series, latencies, integration_latencies, targets, waf_rules, shared, full }
+        Self {
+            series_max,
+            stages,
+            series,
+            latencies,
+            integration_latencies,
+            targets,
+            waf_rules,
+            shared,
+            full,
+            functions: None,
+        }
     }
 
     /// Adds the requests of a batch.
@@ -215,14 +230,16 @@ impl MetricsAggregator {
             }
         });
         let others = mem::take(&mut self.targets).into_values().chain(mem::take(&mut self.waf_rules).into_values());
-        for series in requests.chain(others) {
+        let functions = self.functions.as_mut().map(|take| take()).unwrap_or_default();
+        for series in requests.chain(others).chain(functions) {
             let more = series.encoded_len();
             if bytes + more > FRAME_BYTES {
                 emit(mem::replace(&mut frame, Frame { second, ..Frame::default() }));
                 bytes = 0;
             }
             bytes += more;
-            frame.series.push(series);
+            let list = if series.function_counts.is_some() { &mut frame.function_series } else { &mut frame.series };
+            list.push(series);
         }
         emit(frame);
     }
@@ -317,6 +334,16 @@ impl SortedSamples {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn function_series_are_hidden_from_earlier_releases() {
+        let mut counted = MetricsAggregator::new(10, Counter::noop());
+        let series = Series { function_counts: Some(Default::default()), ..Series::default() };
+        counted.functions = Some(Box::new(move || vec![series.clone()]));
+        let mut frames = Vec::new();
+        counted.emit(1, Figures::default(), |frame| frames.push((frame.series.len(), frame.function_series.len())));
+        assert_eq!(frames, [(0, 1)]);
+    }
 
     #[test]
     fn sketches_have_every_time_of_busy_and_quiet_series() {

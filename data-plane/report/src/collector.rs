@@ -53,6 +53,10 @@ impl Collector {
                         self.lines.add(&batch, &owners, |lines| spool.append(Kind::Lines(lines)));
                         continue;
                     }
+                    Some(Message::Functions(source)) => {
+                        self.counted.functions = Some(source);
+                        continue;
+                    }
                     Some(Message::Finish) | None => true,
                 },
                 _ = ticks.tick() => false,

@@ -6,6 +6,7 @@ use std::sync::Arc;
 
 use sluice_model::owner::OwnerId;
 use sluice_pipeline::{Batch, EventSink, Events, LineSink, Measurements};
+use sluice_proto::telemetry::Series;
 use tokio::sync::mpsc;
 
 use crate::meters::Meters;
@@ -13,12 +14,17 @@ use crate::meters::Meters;
 /// The queue's capacity in batches, each of about 32 KiB.
 pub(crate) const QUEUE: usize = 256;
 
+/// Returns the function series since the previous call.
+pub(crate) type FunctionSource = Box<dyn FnMut() -> Vec<Series> + Send>;
+
 /// A message to the reporter thread.
 pub(crate) enum Message {
     /// Completed requests.
     Events(Events, Measurements),
     /// A batch of log lines, and the owner of each of its stages.
     Lines(Arc<Batch>, Vec<OwnerId>),
+    /// Sets the source of function series.
+    Functions(FunctionSource),
     /// Requests a final flush and shutdown.
     Finish,
 }

@@ -4,6 +4,7 @@ use std::{io, path::PathBuf, rc::Rc, sync::Arc, time::Duration};
 
 use sluice_follow::ControlNodes;
 use sluice_pipeline::{EventSink, LineSink};
+use sluice_proto::telemetry::Series;
 use sluice_telemetry::Metrics;
 use tokio::{
     sync::{mpsc, oneshot},
@@ -90,6 +91,13 @@ impl Reporter {
     /// Returns the sink to which traffic threads send log lines.
     pub fn lines(&self) -> Arc<dyn LineSink> {
         Arc::clone(&self.sender) as Arc<dyn LineSink>
+    }
+
+    /// Reports the function series that `take` returns. It is called at the end of each second.
+    pub fn collect_functions(&self, take: impl FnMut() -> Vec<Series> + Send + 'static) {
+        if self.sender.queue.try_send(Message::Functions(Box::new(take))).is_err() {
+            warn!("function metrics are not reported: the reporter's queue is full or closed");
+        }
     }
 
     /// Flushes all queued data to disk, and waits briefly for control nodes to acknowledge it. Times out if the disk hangs.

@@ -28,7 +28,7 @@ use std::{
 };
 
 use futures_util::future::BoxFuture;
-use sluice_function::{Host, Logs};
+use sluice_function::{FunctionMetrics, Host, Logs};
 use sluice_health::Health;
 use sluice_integrate::{CloudMap, MemoryBudget, Prober, UnhealthyTargets, UpstreamSettings};
 use sluice_peer::Peers;
@@ -162,14 +162,14 @@ impl DataNode {
         let (functions, host) = functions::of(&options, &configuration.health(), &metrics)?.unzip();
         let overload = Overload::new(options.limits_queue_delay, configuration.health(), &metrics);
         let settings = options.settings;
-        let functions = functions.map(|functions| Arc::new(functions) as Arc<dyn LocalFunctions>);
+        let invoker = functions.clone().map(|functions| Arc::new(functions) as Arc<dyn LocalFunctions>);
         let exporters = Exporters::start(&settings, &mut preflight, &configuration, &sockets, &metrics);
         let exporters = exporters.map_err(StartFailure::Core)?;
         let code_source = configuration.code_source(&settings);
         let host = host.map(|host| host.logging_to(exporters.sinks().lines).with_code_source(code_source));
         let cache = NodeCache::of(peers.as_ref(), settings.limits_cache);
         let web_sockets = web_sockets::host(&settings, configuration.source(), peers.as_ref(), &metrics);
-        let followed = (configuration.source(), limits, cache, functions, unhealthy, exporters.sinks(), web_sockets);
+        let followed = (configuration.source(), limits, cache, invoker, unhealthy, exporters.sinks(), web_sockets);
         preflight.waf.clone().start(&options.waf_dns_servers, &configuration, &metrics, &tasks, &stop);
         let (portals, handover) = (configuration.portals(&settings), sockets.handover);
         let workers = (sockets.balancer, overload, handover.clone());
@@ -178,8 +178,8 @@ impl DataNode {
         let cores: Result<Vec<_>, _> = sockets.cores.into_iter().enumerate().map(start).collect();
         let cores = cores.map_err(StartFailure::Core)?;
         metrics.gauge(&metric::BUILD, &[env!("CARGO_PKG_VERSION")]).set(1.0);
-        let host = web_sockets::start(&shared.web_sockets, host, &tasks, &stop)?;
-        let host = host.map(|host| functions::with_role_keys(host, &settings, configuration.source(), &shared));
+        let host = functions::with_loopback(functions.zip(host), &settings, &configuration, &shared, (&tasks, &stop))?;
+        let host = host.map(|host| functions::with_role_keys(host, &settings, &configuration, &shared, &metrics));
         let logs = host.as_ref().map(Host::logs).unwrap_or_default();
         let backlog = host.as_ref().map(Host::backlog);
         if let Some(tests) = configuration.tests() {
@@ -191,6 +191,7 @@ impl DataNode {
             lifecycle: watched,
             source: configuration.source(),
             cores: cores.iter().map(|core| Arc::clone(&core.tally)).collect(),
+            function_metrics: export_function_metrics(host.as_ref(), &exporters, &shared, &tasks, &stop),
             shared,
             bounds: LimitCounters::register(&metrics),
             metrics: metrics.clone(),
@@ -382,13 +383,14 @@ fn shared(
     }
 }
 
-/// Spawns the tasks that sweep the cache, and report open circuit breakers and failing credentials.
+/// Spawns the tasks that watch WebSocket stages, sweep the cache, and report open circuit breakers and failing credentials.
 fn start_upkeep(
     shared: &Shared,
     health: watch::Sender<sluice_proto::admin::NodeHealth>,
     tasks: &TaskTracker,
     stop: &CancellationToken,
 ) {
+    tasks.spawn(Arc::clone(&shared.web_sockets).watch_stages(stop.clone()));
     let (cache, signer) = (shared.cache.clone(), shared.signer.clone());
     tasks.spawn(every(SWEEP_EVERY, stop.clone(), move || cache.sweep()));
     let (source, guards, reported) = (Arc::clone(&shared.source), Arc::clone(&shared.backend_guards), health.clone());
@@ -400,6 +402,28 @@ fn start_upkeep(
         let error = signer.failure().map(|error| error.to_string()).unwrap_or_default();
         health.send_modify(|health| health.credential_error = error);
     }));
+}
+
+/// Reports the metrics of functions to the cluster, and spawns the task that removes those of deleted functions.
+fn export_function_metrics(
+    host: Option<&Host>,
+    exporters: &Exporters,
+    shared: &Shared,
+    tasks: &TaskTracker,
+    stop: &CancellationToken,
+) -> FunctionMetrics {
+    let Some(metrics) = host.map(Host::metrics) else { return FunctionMetrics::default() };
+    let is_reported = exporters.report_functions(metrics.clone());
+    let (source, pruned) = (Arc::clone(&shared.source), metrics.clone());
+    tasks.spawn(every(Duration::from_secs(1), stop.clone(), move || {
+        if let Some(served) = source.load() {
+            pruned.retain(|name| served.snapshot.has_function(name));
+        }
+        if !is_reported {
+            drop(pruned.take_series());
+        }
+    }));
+    metrics
 }
 
 fn warn_if_insecure(settings: &Settings, tasks: &TaskTracker, stop: &CancellationToken) {
@@ -429,6 +453,7 @@ struct NodeReport {
     cores: Vec<Arc<CoreCounters>>,
     shared: Arc<Shared>,
     bounds: LimitCounters,
+    function_metrics: FunctionMetrics,
     metrics: Metrics,
 }
 
@@ -451,6 +476,7 @@ impl Report for NodeReport {
             protection: self.shared.backend_guards.gauges(),
         };
         let mut page = prometheus::render(&self.cores, &standing);
+        page.push_str(&prometheus::render_functions(&self.function_metrics.totals()));
         page.push_str(&self.metrics.render());
         page
     }

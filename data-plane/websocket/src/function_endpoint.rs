@@ -1,30 +1,26 @@
 //! The `@connections` endpoint for functions that run on this node.
 //!
-//! It listens on loopback, and stays open during a drain so that `$disconnect` handlers can still post. Each function
-//! gets a URL with a secret of its own, which identifies the function and its owner. Signatures are ignored, so a function can use
-//! whatever AWS credentials it needs for other services.
+//! It is part of the node's loopback endpoint, which identifies the function, and stays open during a drain so that `$disconnect` handlers
+//! can still post. Signatures are ignored, so a function can use whatever AWS credentials it needs for other services.
 //!
 //! The bundled runtimes redirect `https://HOST/STAGE/@connections/ID` here. They first send `OPTIONS` with that host, and get 204 if
 //! the URL belongs to this cluster or 421 if not.
 
 use std::{
-    convert::Infallible,
     fmt, io,
-    net::{Ipv4Addr, SocketAddr},
     sync::{Arc, Mutex, PoisonError},
-    time::Duration,
 };
 
 use bytes::Bytes;
-use http::{Method, Request, Response, StatusCode, header::HOST};
-use http_body_util::{BodyExt as _, Full, LengthLimitError, Limited};
-use hyper::{body::Incoming, server::conn::http1, service::service_fn};
-use hyper_util::rt::TokioIo;
+use futures_util::future::BoxFuture;
+use http::{Method, Response, StatusCode, header::HOST};
+use http_body_util::{BodyExt as _, LengthLimitError, Limited};
 use sluice_compile::{CompiledStage, LocalFunction, Snapshot};
-use sluice_function::{ExtraEnvironment, has_own_credentials};
+use sluice_function::{
+    ExtraEnvironment, LoopbackCall, LoopbackEndpoint, LoopbackListener, LoopbackService, PLACEHOLDER_KEY,
+    has_own_credentials,
+};
 use sluice_pipeline::{ManagementRequest, Served, connection_id_in_path};
-use sluice_proto::raft::Table;
-use tokio::{net::TcpListener, task::JoinSet};
 use tokio_util::sync::CancellationToken;
 
 use crate::{
@@ -35,15 +31,8 @@ use crate::{
 
 /// The variable from which AWS's SDKs take the endpoint of the API Gateway Management API.
 const ENDPOINT_VARIABLE: &str = "AWS_ENDPOINT_URL_APIGATEWAYMANAGEMENTAPI";
-/// Dummy AWS credentials for functions that configure none, because AWS SDKs refuse to send a request without credentials.
-const PLACEHOLDER_CREDENTIALS: [(&str, &str); 2] =
-    [("AWS_ACCESS_KEY_ID", "sluice-local-function"), ("AWS_SECRET_ACCESS_KEY", "not-a-secret")];
 /// The variable from which the bundled runtimes take this endpoint. A function may give [`ENDPOINT_VARIABLE`] another value.
 const REDIRECT_VARIABLE: &str = "_SLUICE_CONNECTIONS_URL";
-/// The maximum number of concurrent HTTP connections to this endpoint. Further connections wait.
-const CONNECTIONS_MAX: usize = 8_192;
-/// The backoff after a failed accept.
-const ACCEPT_BACKOFF: Duration = Duration::from_millis(50);
 
 /// The WebSocket stages of one configuration.
 type Stages = Arc<[Arc<CompiledStage>]>;
@@ -51,21 +40,24 @@ type Stages = Arc<[Arc<CompiledStage>]>;
 /// The loopback `@connections` endpoint for local functions. It also supplies the environment variables that point their AWS SDKs to it.
 pub struct FunctionEndpoint {
     host: Arc<WebSockets>,
-    address: SocketAddr,
-    /// The in-memory key from which the secret in each function's endpoint URL is derived.
-    key: [u8; 32],
+    loopback: Arc<LoopbackEndpoint>,
     /// The cached list of WebSocket stages, and the configuration version from which it was built.
     stages: Mutex<Option<(u64, Stages)>>,
 }
 
 impl fmt::Debug for FunctionEndpoint {
     fn fmt(&self, formatter: &mut fmt::Formatter<'_>) -> fmt::Result {
-        formatter.debug_struct("FunctionEndpoint").field("address", &self.address).finish_non_exhaustive()
+        formatter.debug_struct("FunctionEndpoint").field("loopback", &self.loopback).finish_non_exhaustive()
     }
 }
 
 impl FunctionEndpoint {
-    /// Binds a free loopback port. The returned future serves it until `stop`. Must be called within a tokio runtime.
+    /// Creates the `@connections` service of `loopback`. It accepts every path, so it must be the last service.
+    pub fn new(host: Arc<WebSockets>, loopback: Arc<LoopbackEndpoint>) -> Arc<Self> {
+        Arc::new(Self { host, loopback, stages: Mutex::default() })
+    }
+
+    /// Binds a loopback endpoint that has no other service. The returned future serves it until `stop`. Must be called within a tokio runtime.
     ///
     /// # Errors
     /// The port cannot be bound.
@@ -73,42 +65,18 @@ impl FunctionEndpoint {
         host: Arc<WebSockets>,
         stop: CancellationToken,
     ) -> io::Result<(Arc<Self>, impl Future<Output = ()> + Send + use<>)> {
-        let listener = std::net::TcpListener::bind((Ipv4Addr::LOCALHOST, 0))?;
-        listener.set_nonblocking(true)?;
-        let listener = TcpListener::from_std(listener)?;
-        let (address, key) = (listener.local_addr()?, rand::random());
-        let endpoint = Arc::new(Self { host, address, key, stages: Mutex::default() });
-        Ok((Arc::clone(&endpoint), endpoint.serve(listener, stop)))
+        let listener = LoopbackListener::bind(Arc::clone(&host.source))?;
+        let endpoint = Self::new(host, listener.endpoint());
+        let services: [Arc<dyn LoopbackService>; 1] = [endpoint.clone()];
+        Ok((endpoint, listener.serve(services.into(), stop)))
     }
 
-    async fn serve(self: Arc<Self>, listener: TcpListener, stop: CancellationToken) {
-        let mut connections = JoinSet::new();
-        loop {
-            // All branches are cancel-safe.
-            let accepted = tokio::select! {
-                accepted = listener.accept(), if connections.len() < CONNECTIONS_MAX => accepted,
-                Some(_) = connections.join_next() => continue,
-                () = stop.cancelled() => return,
-            };
-            let Ok((socket, _)) = accepted else {
-                tokio::time::sleep(ACCEPT_BACKOFF).await;
-                continue;
-            };
-            drop(socket.set_nodelay(true));
-            let endpoint = Arc::clone(&self);
-            let service = service_fn(move |request| {
-                let endpoint = Arc::clone(&endpoint);
-                async move { Ok::<_, Infallible>(endpoint.respond(request).await.map(Full::new)) }
-            });
-            connections.spawn(http1::Builder::new().serve_connection(TokioIo::new(socket), service));
-        }
-    }
-
-    async fn respond(&self, request: Request<Incoming>) -> Response<Bytes> {
+    async fn serve(&self, call: LoopbackCall) -> Response<Bytes> {
         let forbidden = |message: &str| error(StatusCode::FORBIDDEN, "ForbiddenException", message);
-        let (parts, body) = request.into_parts();
-        let Some((served, stages)) = self.configuration() else { return gone() };
-        let Some((function, connection_id)) = self.authenticate(&served.snapshot, parts.uri.path()) else {
+        let LoopbackCall { served, function, path, head: parts, body, .. } = call;
+        let function = &function.document.function_name;
+        let Some((_, stages)) = self.configuration() else { return gone() };
+        let Some(connection_id) = connection_id_in_path(&path) else {
             return forbidden(&format!("Use the value of {ENDPOINT_VARIABLE} as the endpoint, without a stage name"));
         };
         let cluster_key = &served.lookup_key;
@@ -144,21 +112,6 @@ impl FunctionEndpoint {
         self.host.manager.manage(request).await
     }
 
-    /// Returns the function name and the connection ID of `/FUNCTION/SECRET/@connections/ID`, if the secret is valid.
-    fn authenticate<'a>(&self, snapshot: &Snapshot, path: &'a str) -> Option<(&'a str, &'a str)> {
-        let (function, rest) = path.strip_prefix('/')?.split_once('/')?;
-        let (secret, rest) = rest.split_at(rest.find('/')?);
-        // Hashes are compared in constant time.
-        let is_valid = blake3::Hash::from_hex(secret).is_ok_and(|secret| secret == self.secret(snapshot, function));
-        Some((function, connection_id_in_path(rest).filter(|_| is_valid)?))
-    }
-
-    /// The secret depends on the owner, so that a copied URL does not work for the next owner of the name.
-    fn secret(&self, snapshot: &Snapshot, function: &str) -> blake3::Hash {
-        let owner = snapshot.teams.owner_id(Table::Function, function);
-        blake3::keyed_hash(&self.key, format!("{owner}:{function}").as_bytes())
-    }
-
     fn configuration(&self) -> Option<(Served, Stages)> {
         // The version is read first: if the configuration changes in between, the next call looks again.
         let version = self.host.source.version();
@@ -167,6 +120,16 @@ impl FunctionEndpoint {
         cached.take_if(|(known, _)| *known != version);
         let stages = Arc::clone(&cached.get_or_insert_with(|| (version, web_socket_stages(&served.snapshot))).1);
         Some((served, stages))
+    }
+}
+
+impl LoopbackService for FunctionEndpoint {
+    fn prefix(&self) -> &'static str {
+        ""
+    }
+
+    fn respond(&self, call: LoopbackCall) -> BoxFuture<'_, Response<Bytes>> {
+        Box::pin(self.serve(call))
     }
 }
 
@@ -186,10 +149,10 @@ impl ExtraEnvironment for FunctionEndpoint {
         if !stages.iter().any(may_manage) {
             return Vec::new();
         }
-        let url = format!("http://{}/{name}/{}", self.address, self.secret(&served.snapshot, name));
+        let url = self.loopback.url(&served.snapshot, function);
         let mut variables = vec![(ENDPOINT_VARIABLE, url.clone()), (REDIRECT_VARIABLE, url)];
         if !has_own_credentials(function) {
-            variables.extend(PLACEHOLDER_CREDENTIALS.map(|(name, value)| (name, value.to_owned())));
+            variables.extend(PLACEHOLDER_KEY.map(|(name, value)| (name, value.to_owned())));
         }
         variables
     }

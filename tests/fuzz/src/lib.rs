@@ -17,8 +17,10 @@ pub mod commands;
 pub mod documents;
 pub mod dynamic_references;
 pub mod filter_patterns;
+pub mod function_calls;
 pub mod json_weights;
 pub mod keys;
+pub mod log_frames;
 pub mod lossy_json;
 pub mod mcp_arguments;
 pub mod openapi;
@@ -65,13 +67,15 @@ pub struct Target {
 }
 
 /// All targets.
-pub const TARGETS: [Target; 31] = [
+pub const TARGETS: [Target; 33] = [
     backup::TARGET,
     commands::TARGET,
     documents::TARGET,
     dynamic_references::TARGET,
     filter_patterns::TARGET,
     keys::TARGET,
+    function_calls::TARGET,
+    log_frames::TARGET,
     lossy_json::TARGET,
     openapi::TARGET,
     patches::TARGET,

@@ -57,6 +57,14 @@ pub(crate) mod proxy_protocol;
 #[path = "../../../data-plane/server/src/connection/head_buffer.rs"]
 pub(crate) mod head_buffer;
 
+// The AWS calls of functions (`sluice-function`).
+#[path = "../../../data-plane/function/src/loopback/syntax.rs"]
+pub(crate) mod function_call_syntax;
+
+// The output of function processes (`sluice-function`).
+#[path = "../../../data-plane/function/src/logs/framing.rs"]
+pub(crate) mod log_framing;
+
 // Filter patterns of CloudWatch Logs (`sluice-aws`).
 #[path = "../../../control-plane/aws/src/services/logs/filter_pattern.rs"]
 pub(crate) mod filter_pattern;

@@ -274,6 +274,16 @@ fn any_selection_pattern_compiles_or_is_rejected() {
 }
 
 #[test]
+fn any_call_of_a_function_is_parsed_or_rejected() {
+    mutated("function_calls");
+}
+
+#[test]
+fn log_entries_do_not_depend_on_how_output_arrives() {
+    mutated("log_frames");
+}
+
+#[test]
 fn any_filter_pattern_is_parsed_or_rejected() {
     mutated("filter_patterns");
 }

@@ -96,7 +96,7 @@ impl Identities {
         permission: &InvokePermission,
         source: &InvocationSource<'_>,
     ) -> Result<(), String> {
-        let InvokePermission { invoked_arn, resource, credentials, api_team, function_team, .. } = permission;
+        let InvokePermission { resource, credentials, api_team, .. } = permission;
         let identity = match credentials.as_deref() {
             None => None,
             Some(arn) if arn.ends_with(CALLER_CREDENTIALS) && resource.is_none() => return Ok(()),
@@ -115,7 +115,15 @@ impl Identities {
                 }
             }
         };
-        let facts = InvocationFacts { source, permission, identity };
+        permission.authorize(source, identity)
+    }
+}
+
+impl InvokePermission {
+    /// Evaluates the policies for `identity`, or for the gateway's service principal.
+    pub(crate) fn authorize(&self, source: &InvocationSource<'_>, identity: Option<&Identity>) -> Result<(), String> {
+        let Self { invoked_arn, resource, api_team, function_team, .. } = self;
+        let facts = InvocationFacts { source, permission: self, identity };
         let by_identity =
             identity.map(|identity| identity.judge(&Asked { action: ACTION, resource: invoked_arn, facts: &facts }));
         let by_resource = resource.as_ref().and_then(|resource| {

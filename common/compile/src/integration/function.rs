@@ -5,6 +5,7 @@
 //! ignored: a cluster has one function of each name. The qualifier selects a version or alias of a function that runs on
 //! data nodes, and is forwarded to the endpoint of any other. Other AWS services are in `service`.
 
+pub(crate) mod direct;
 pub(crate) mod policy;
 pub(crate) mod queue_source;
 pub(crate) mod version;

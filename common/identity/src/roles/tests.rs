@@ -122,6 +122,8 @@ const EXPECTED: &[(&str, &[&str])] = &[
         "data",
         &[
             "sync.v1.Sync/Follow",
+            "sync.v1.FunctionCalls/Manage",
+            "sync.v1.FunctionCalls/ReadParameters",
             "limit.v1.Coordinator/Share",
             "limit.v1.Coordinator/Settle",
             "limit.v1.WafRates/Exchange",
@@ -199,6 +201,7 @@ const LARGE: &[(&str, usize)] = &[
     ("/sluice.limit.v1.Coordinator/Settle", 1024 * 1024),
     ("/sluice.limit.v1.WafRates/Exchange", 1024 * 1024),
     ("/sluice.limit.v1.QueuePermits/Exchange", 1024 * 1024),
+    ("/sluice.sync.v1.FunctionCalls/Manage", 7 * 1024 * 1024),
     ("/sluice.health.v1.Health/Report", 1024 * 1024),
     ("/sluice.telemetry.v1.Telemetry/Report", 1024 * 1024),
 ];

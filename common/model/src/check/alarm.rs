@@ -6,8 +6,11 @@ mod metric;
 use base64::{Engine as _, engine::general_purpose::STANDARD};
 use sluice_proto::model::Alarm;
 
-pub use self::metric::{DIMENSIONS, METRICS, dimensions_of, metric_names};
-pub(crate) use self::metric::{has_level_3_metric, is_extended};
+pub use self::metric::{
+    DIMENSIONS, FUNCTION_DIMENSIONS, FUNCTION_METRICS, METRICS, dimensions_of, is_function_metric, metric_names,
+};
+pub(crate) use self::metric::{has_level_3_metric, has_level_4_metric, is_extended};
+use self::metric::{is_time_metric, missing_function_dimension};
 use super::{
     checker::{Checker, at_key},
     integration::http_uri,
@@ -18,6 +21,8 @@ use crate::{Diagnostics, credential::sealed_text, limits, part::key_is_valid};
 pub const STATISTICS: [&str; 5] = ["SampleCount", "Average", "Sum", "Minimum", "Maximum"];
 /// The statistics that are totals over a period.
 const TOTALS: [&str; 2] = ["SampleCount", "Sum"];
+/// The metrics whose samples are all 1.
+const COUNTS: [&str; 2] = ["Count", "Invocations"];
 /// The valid operators for comparing a value with the threshold.
 pub const COMPARISONS: [&str; 4] =
     ["GreaterThanOrEqualToThreshold", "GreaterThanThreshold", "LessThanThreshold", "LessThanOrEqualToThreshold"];
@@ -109,6 +114,13 @@ fn dimensions(alarm: &Alarm, checker: &mut Checker) {
         checker.required(&at, value);
         checker.text(&at, value, limits::PATH_CHARS_MAX);
     }
+    if is_function_metric(&alarm.metric_name) {
+        if let Some([missing, given]) = missing_function_dimension(&alarm.dimensions) {
+            let message = format!("the dimension {given} also requires {missing}");
+            checker.error("required", &at_key("dimensions", missing), message);
+        }
+        return;
+    }
     // Stage and method names are unique only within an API.
     let needs_api = ["Stage", "Resource", "Method", "Canary"].iter().any(|name| alarm.dimensions.contains_key(*name));
     if needs_api && !alarm.dimensions.contains_key("ApiId") {
@@ -119,8 +131,9 @@ fn dimensions(alarm: &Alarm, checker: &mut Checker) {
 fn statistic(alarm: &Alarm, checker: &mut Checker) {
     checker.optional_one_of("statistic", alarm.statistic.as_ref(), &STATISTICS);
     match (&alarm.statistic, &alarm.extended_statistic) {
-        (Some(text), None) if alarm.metric_name == "Count" && !TOTALS.contains(&text.as_str()) => {
-            let message = format!("the metric Count supports only the statistics Sum and SampleCount, found {text:?}");
+        (Some(text), None) if COUNTS.contains(&alarm.metric_name.as_str()) && !TOTALS.contains(&text.as_str()) => {
+            let name = &alarm.metric_name;
+            let message = format!("the metric {name} supports only the statistics Sum and SampleCount, found {text:?}");
             let hint = "each request counts as 1, so this statistic would always be 1";
             checker.error_with_hint("unknown-value", "statistic", message, hint);
         }
@@ -138,9 +151,9 @@ fn statistic(alarm: &Alarm, checker: &mut Checker) {
             if percentile(text).is_none() {
                 let message = format!("expected a percentile from p0 to p100, such as p99.9, found {text:?}");
                 checker.error("unknown-value", "extendedStatistic", message);
-            } else if !alarm.metric_name.ends_with("Latency") {
+            } else if !is_time_metric(&alarm.metric_name) {
                 let message = format!(
-                    "a percentile requires the metric Latency or IntegrationLatency, found {:?}",
+                    "a percentile requires the metric Latency, IntegrationLatency or Duration, found {:?}",
                     alarm.metric_name
                 );
                 checker.error_with_hint(
@@ -205,11 +218,12 @@ fn threshold(alarm: &Alarm, checker: &mut Checker) {
 /// Returns the minimum and maximum possible values of the alarm's statistic. As on AWS, each request is one sample (0 or 1 for errors).
 fn values(alarm: &Alarm) -> (f64, f64) {
     let name = alarm.metric_name.as_str();
-    let is_measurement =
-        name.ends_with("Latency") || name.starts_with("node.") || matches!(name, "Rate" | "DataProcessed");
+    let is_measurement = is_time_metric(name)
+        || name.starts_with("node.")
+        || matches!(name, "Rate" | "DataProcessed" | "ConcurrentExecutions");
     match alarm.statistic.as_deref() {
         Some("SampleCount") => (1.0, f64::INFINITY),
-        Some("Sum") if alarm.metric_name == "Count" => (1.0, f64::INFINITY),
+        Some("Sum") if COUNTS.contains(&name) => (1.0, f64::INFINITY),
         Some("Average" | "Minimum" | "Maximum") if name == "HealthyPercent" => (0.0, 100.0),
         Some("Average" | "Minimum" | "Maximum") if !is_measurement => (0.0, 1.0),
         _ => (0.0, f64::INFINITY),
@@ -319,6 +333,8 @@ mod tests {
     #[test]
     fn every_problem_is_found_at_its_field() {
         let dimensions = |names: &[&str]| names.iter().map(|name| ((*name).to_owned(), "x".to_owned())).collect();
+        let function =
+            |names: &[&str]| Alarm { metric_name: "Errors".into(), dimensions: dimensions(names), ..alarm() };
         let hook = || vec!["https://hooks.example/a?b=c".to_owned()];
         let signed = |secret: &str| Alarm { signing_secret: Some(secret.into()), alarm_actions: hook(), ..alarm() };
         let extended = |text: &str| Alarm { statistic: None, extended_statistic: Some(text.into()), ..alarm() };
@@ -331,7 +347,11 @@ mod tests {
             (Alarm { ok_actions: vec!["arn:aws:sns:x".into()], ..signed(SECRET) }, &["okActions[0]"]),
             (Alarm { alarm_actions: [hook(), hook()].concat(), ..signed(SECRET) }, &["alarmActions[1]"]),
             (Alarm { alarm_name: "a/b".into(), ..alarm() }, &["alarmName"]),
-            (Alarm { metric_name: "Errors".into(), ..alarm() }, &["metricName"]),
+            (Alarm { metric_name: "Faults".into(), ..alarm() }, &["metricName"]),
+            (function(&["FunctionName", "Resource", "ExecutedVersion"]), &[]),
+            (function(&["Resource"]), &["dimensions[\"FunctionName\"]"]),
+            (function(&["ApiId"]), &["dimensions[\"ApiId\"]"]),
+            (Alarm { metric_name: "Duration".into(), ..extended("p99") }, &[]),
             (Alarm { dimensions: dimensions(&["ApiId", "Stage", "Resource", "Method"]), ..alarm() }, &[]),
             (Alarm { dimensions: dimensions(&["Stage"]), ..alarm() }, &["dimensions"]),
             (Alarm { dimensions: dimensions(&["ApiId", "Verb"]), ..alarm() }, &["dimensions[\"Verb\"]"]),
@@ -374,6 +394,9 @@ mod tests {
             (above("5XXError", "Average", 5.0), Some("0 to 1, so it can never be above 5")),
             (above("5XXError", "Sum", 5.0), None),
             (above("Latency", "Average", 500.0), None),
+            (above("Duration", "Maximum", 500.0), None),
+            (above("ConcurrentExecutions", "Maximum", 500.0), None),
+            (above("Invocations", "Average", 0.0), Some("always be 1")),
             (above("DataProcessed", "Average", 500.0), None),
             (below("Latency", "Minimum", 0.0), Some("never be below 0")),
             (above("Count", "Average", 0.0), Some("always be 1")),
@@ -410,6 +433,15 @@ mod tests {
             let copied = Alarm { namespace: Some(cloudwatch::NAMESPACE.into()), ..native.clone() };
             assert_eq!([native.level_needed(), copied.level_needed()], [THIRD, SECOND]);
         }
+    }
+
+    #[test]
+    fn function_metrics_need_level_4_except_in_a_cloudwatch_alarm() {
+        use crate::level::{FOURTH, Leveled as _, SECOND};
+
+        let native = Alarm { metric_name: "Errors".into(), ..alarm() };
+        let copied = Alarm { namespace: Some(cloudwatch::LAMBDA_NAMESPACE.into()), ..native.clone() };
+        assert_eq!([native.level_needed(), copied.level_needed()], [FOURTH, SECOND]);
     }
 
     #[test]

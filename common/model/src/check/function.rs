@@ -11,7 +11,11 @@ use super::{
 };
 use crate::{
     Diagnostics,
-    function::{LATEST, at_version, version_number},
+    function::{
+        LATEST, at_version,
+        qualifier_settings::{EVENT_AGE_SECONDS, EVENT_RETRIES, has_qualifier},
+        version_number,
+    },
     limits,
 };
 
@@ -37,6 +41,8 @@ pub fn check(function: &Function) -> Diagnostics {
             checker.absorb(&at_key("aliases", name), check_alias(function, name, alias));
         }
         event_source::check_all(function, &mut checker);
+        check_event_invoke_configs(function, &mut checker);
+        check_provisioned_concurrency(function, &mut checker);
     }
     checker.tags(&function.tags);
     checker.finish()
@@ -114,6 +120,49 @@ fn check_alias(function: &Function, name: &str, alias: &FunctionAlias) -> Diagno
     checker.finish()
 }
 
+fn check_qualifier(function: &Function, qualifier: &str, at: &str, checker: &mut Checker) {
+    if !has_qualifier(function, qualifier) {
+        let message = format!("the function has no version or alias {qualifier:?}");
+        checker.error_with_hint("version-missing", at, message, "add it, or remove this entry");
+    }
+}
+
+fn check_event_invoke_configs(function: &Function, checker: &mut Checker) {
+    for (qualifier, config) in &function.event_invoke_configs {
+        let at = at_key("eventInvokeConfigs", qualifier);
+        check_qualifier(function, qualifier, &at, checker);
+        for (field, value, range) in [
+            ("maximumRetryAttempts", config.maximum_retry_attempts, EVENT_RETRIES),
+            ("maximumEventAgeInSeconds", config.maximum_event_age_in_seconds, EVENT_AGE_SECONDS),
+        ] {
+            checker.range(&format!("{at}.{field}"), value, *range.start(), *range.end());
+        }
+    }
+}
+
+fn check_provisioned_concurrency(function: &Function, checker: &mut Checker) {
+    let (field, max) = ("provisionedConcurrencyConfigs", *limits::FUNCTION_PROCESSES.end());
+    let mut total = function.provisioned_concurrent_executions();
+    for (qualifier, config) in &function.provisioned_concurrency_configs {
+        let (at, count) = (at_key(field, qualifier), config.provisioned_concurrent_executions);
+        check_qualifier(function, qualifier, &at, checker);
+        if function.aliases.get(qualifier).map_or(qualifier, |alias| &alias.function_version) == LATEST {
+            let message = "provisioned concurrency needs a published version, or an alias of one";
+            checker.error_with_hint("invalid-value", &at, message, "for $LATEST, set provisionedConcurrentExecutions");
+        }
+        checker.range(&format!("{at}.provisionedConcurrentExecutions"), Some(count), 1, max);
+        total = total.saturating_add(count);
+    }
+    if let Some(reserved) = function.reserved_concurrent_executions
+        && total > reserved
+        && !function.provisioned_concurrency_configs.is_empty()
+    {
+        let message =
+            format!("the total provisioned concurrency of {total} exceeds the reserved concurrency of {reserved}");
+        checker.error_with_hint("invalid-value", field, message, "lower the first, or raise the second");
+    }
+}
+
 fn check_endpoint(function: &Function, checker: &mut Checker) {
     checker.absorb("endpoint", http_uri(&function.endpoint));
     if function.endpoint.contains(['{', '?']) {
@@ -135,6 +184,8 @@ fn check_endpoint(function: &Function, checker: &mut Checker) {
         ("versions", !function.versions.is_empty()),
         ("aliases", !function.aliases.is_empty()),
         ("eventSourceMappings", !function.event_source_mappings.is_empty()),
+        ("eventInvokeConfigs", !function.event_invoke_configs.is_empty()),
+        ("provisionedConcurrencyConfigs", !function.provisioned_concurrency_configs.is_empty()),
     ];
     for (at, _) in of_code.into_iter().filter(|(_, is_set)| *is_set) {
         let message = "this field applies only to functions whose code runs on data nodes";

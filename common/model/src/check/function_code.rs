@@ -31,7 +31,7 @@ pub(super) fn check(function: &Function, code: &FunctionCode, checker: &mut Chec
     checker.range("memorySize", function.memory_size, *memory.start(), *memory.end());
     let most = function.reserved_concurrent_executions;
     checker.range("reservedConcurrentExecutions", most, 0, *processes.end());
-    let most = most.unwrap_or(i32::try_from(limits::FUNCTION_PROCESSES_DEFAULT).unwrap_or(i32::MAX));
+    let most = most.unwrap_or(*processes.end());
     checker.range("provisionedConcurrentExecutions", function.provisioned_concurrent_executions, 0, most);
     check_variables(function, checker);
 }

@@ -1,7 +1,10 @@
 //! Management grants, and the protection of the identities that have one.
 //!
 //! A grant is a row of its own, so no operation on documents can write it. It applies to one access key with one secret.
-//! While the row exists, only an admin can change the key, its user, the user's other keys and the user's policies.
+//! While the row exists, only an admin can change the key, its user, the user's other keys and the user's policies. `roles`
+//! has the grants of functions' roles.
+
+pub(crate) mod roles;
 
 use bytes::Bytes;
 use sluice_identity::OperatorRole;
@@ -20,7 +23,7 @@ pub(crate) const GRANTS_MAX: usize = 1_000;
 
 /// Looks up the management role granted to an access key. Does not check whether the key has changed since then.
 pub(crate) fn find(view: &StateView, access_key_id: &str) -> Option<ManagementGrant> {
-    let is_valid = sluice_model::check::iam::is_access_key_id(access_key_id);
+    let is_valid = sluice_model::check::iam::is_access_key_id(access_key_id) || roles::is_grant_id(access_key_id);
     let stored = is_valid.then(|| view.get(Table::ManagementGrant, &[access_key_id]))??;
     read::decode(Table::ManagementGrant, &stored.bytes)
 }
@@ -60,6 +63,7 @@ pub(crate) fn protect(
     role: Option<OperatorRole>,
     rows: &mut Vec<RowChange>,
 ) -> Result<(), AdminError> {
+    roles::protect(view, role, rows)?;
     let changes: Vec<_> = rows.iter().filter_map(IdentityChange::from_row).collect();
     if changes.is_empty() {
         return Ok(());

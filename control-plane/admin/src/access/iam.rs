@@ -1,7 +1,7 @@
 //! IAM principals: the users and role sessions that sign requests to the AWS management API.
 //!
 //! A principal's rights are those of the operator role that an admin granted to its access key, narrowed by its user's
-//! policies. A temporary key has no grant.
+//! policies. A temporary key has no grant. A function has the grant of its role, narrowed by the role's policies.
 
 use prost::Message as _;
 use sluice_identity::OperatorRole;
@@ -14,12 +14,17 @@ use sluice_plan::{
 use sluice_proto::{
     admin::ErrorDetails,
     model::{IamAccessKey, IamRole, IamUser},
-    raft::{IamAction, IamCaller},
+    raft::{IamAction, IamCaller, Table},
 };
 use sluice_sigv4::Unverified;
 use tonic::{Code, Status};
 
-use super::{grants, outside_actions::OutsideAction, policies, restrictions::require_team};
+use super::{
+    grants,
+    outside_actions::OutsideAction,
+    policies::{self, PolicyHolder},
+    restrictions::require_team,
+};
 use crate::node::clock::now_seconds;
 
 /// The length at which the audit trail truncates a denied action.
@@ -41,8 +46,8 @@ pub(crate) struct IamPrincipal {
     pub(crate) team: Option<String>,
     /// The ID that `team` had when the caller was authenticated.
     pub(crate) team_id: Option<OwnerId>,
-    /// The IAM user that owns the access key, or `None` for a role session.
-    user: Option<IamUser>,
+    /// The user of the access key or the role of the function. `None` for a temporary key.
+    holder: Option<PolicyHolder>,
 }
 
 impl IamPrincipal {
@@ -52,31 +57,43 @@ impl IamPrincipal {
     /// The access key is unknown, inactive, replaced or expired, or its user or role does not exist.
     pub(crate) fn look_up(view: &StateView, caller: IamCaller) -> Result<Self, Unverified> {
         let account = read::aws_account(view);
-        let (arn, user_id, grant, user) = if caller.role_name.is_empty() {
+        let (arn, user_id, grant, holder) = if caller.role_name.is_empty() {
             let key = read::by_id::<IamAccessKey>(view, &caller.access_key_id).filter(grants::is_active);
             let key = key.filter(|key| grants::fingerprint(view, key) == caller.key_fingerprint);
             let user = key.and_then(|key| read::by_id::<IamUser>(view, &key.user_name));
             let user = user.ok_or(Unverified::Unrecognized)?;
             let grant = grants::find(view, &caller.access_key_id);
             let grant = grant.filter(|grant| grant.key_fingerprint == caller.key_fingerprint);
-            (account.user_arn(&user.user_name), user.user_id.clone().unwrap_or_default(), grant, Some(user))
+            (
+                account.user_arn(&user.user_name),
+                user.user_id.clone().unwrap_or_default(),
+                grant,
+                Some(PolicyHolder::User(user)),
+            )
         } else {
             let role = read::by_id::<IamRole>(view, &caller.role_name);
-            if role.is_none_or(|role| role.role_id.as_deref().unwrap_or_default() != caller.role_id) {
-                return Err(Unverified::Unrecognized);
-            }
-            if caller.expiration <= now_seconds() {
+            let role = role.filter(|role| role.role_id() == caller.role_id).ok_or(Unverified::Unrecognized)?;
+            if !caller.is_function && caller.expiration <= now_seconds() {
                 return Err(Unverified::Expired);
             }
+            let grant =
+                caller.is_function.then(|| grants::find(view, &grants::roles::grant_id(&caller.role_name))).flatten();
+            let grant = grant.filter(|grant| grants::roles::is_current(view, grant));
+            let holder =
+                caller.is_function.then(|| PolicyHolder::Role { role, arn: account.role_arn(&caller.role_name) });
             let user_id = format!("{}:{}", caller.role_id, caller.role_session_name);
-            (account.session_arn(&caller.role_name, &caller.role_session_name), user_id, None, None)
+            (account.session_arn(&caller.role_name, &caller.role_session_name), user_id, grant, holder)
         };
         // Key IDs and names are ASCII.
         let actor = format!("{} ({arn})", caller.access_key_id).chars().take(ACTOR_BYTES_MAX).collect();
         let role = grant.as_ref().and_then(|grant| OperatorRole::parse(&grant.role));
-        let team = grant.map(|grant| grant.team).filter(|team| !team.is_empty());
+        let team = if caller.is_function {
+            view.owner_of(Table::IamRole, &[&caller.role_name])
+        } else {
+            grant.map(|grant| grant.team).filter(|team| !team.is_empty())
+        };
         let team_id = team.as_deref().map(|team| view.team_id(team));
-        Ok(Self { arn, user_id, account, actor, caller, role, team, team_id, user })
+        Ok(Self { arn, user_id, account, actor, caller, role, team, team_id, holder })
     }
 
     /// Checks that the access key has a grant and that the policies allow every action of the request. Returns the granted role.
@@ -96,7 +113,7 @@ impl IamPrincipal {
         if self.require_grant(view)? < OperatorRole::Deployer {
             return Err(self.lacking(OperatorRole::Deployer));
         }
-        match policies::first_outside_denial(view, self.require_user()?, &self.arn, &self.caller, actions) {
+        match policies::first_outside_denial(view, self.require_holder()?, &self.arn, &self.caller, actions) {
             Some((action, reason)) => Err(self.denied_action(&action, &reason)),
             None => Ok(()),
         }
@@ -104,13 +121,20 @@ impl IamPrincipal {
 
     /// Returns the granted role, for a request that has at least one action.
     fn require_grant(&self, view: &StateView) -> Result<OperatorRole, AdminError> {
-        let user = self.require_user()?;
+        let holder = self.require_holder()?;
         let Some(role) = self.role else {
-            return Err(self.denied(&format!(
-                "because the access key has no management grant; ask an admin to run `sluice iam grant create \
-                 --user {} --role ROLE --management-only`",
-                user.user_name
-            )));
+            return Err(self.denied(&match holder {
+                PolicyHolder::User(user) => format!(
+                    "because the access key has no management grant; ask an admin to run `sluice iam grant create \
+                     --user {} --role ROLE --management-only`",
+                    user.user_name
+                ),
+                PolicyHolder::Role { role, .. } => format!(
+                    "because the function's role has no management grant; ask an admin to run `sluice iam grant create \
+                     --function-role {} --role deployer`",
+                    role.role_name
+                ),
+            }));
         };
         if self.caller.actions.is_empty() {
             return Err(self.denied("because the request has no IAM action"));
@@ -123,7 +147,7 @@ impl IamPrincipal {
 
     /// Returns whether any policy can narrow the grant.
     pub(crate) fn has_policies(&self) -> bool {
-        self.user.as_ref().is_some_and(|user| !user.attached_policies.is_empty())
+        self.holder.as_ref().is_some_and(PolicyHolder::has_policies)
     }
 
     /// Checks that the user's policies allow `actions`.
@@ -131,20 +155,21 @@ impl IamPrincipal {
     /// # Errors
     /// `Denied`, with a message in AWS's form.
     pub(crate) fn check_actions(&self, view: &StateView, actions: &[IamAction]) -> Result<(), AdminError> {
-        match policies::first_denial(view, self.require_user()?, &self.arn, &self.caller, actions) {
+        match policies::first_denial(view, self.require_holder()?, &self.arn, &self.caller, actions) {
             Some((action, reason)) => Err(self.denied_action(action, &reason)),
             None => Ok(()),
         }
     }
 
-    fn require_user(&self) -> Result<&IamUser, AdminError> {
-        self.user.as_ref().ok_or_else(|| self.denied("because temporary access keys have no management rights"))
+    fn require_holder(&self) -> Result<&PolicyHolder, AdminError> {
+        self.holder.as_ref().ok_or_else(|| self.denied("because temporary access keys have no management rights"))
     }
 
     /// Returns the error for a request that needs the role `least`.
     pub(crate) fn lacking(&self, least: OperatorRole) -> AdminError {
         let granted = self.role.map_or("none", OperatorRole::as_str);
-        self.denied(&format!("because it needs the role {least}, but the access key is granted the role {granted}"))
+        let grantee = if self.caller.is_function { "function" } else { "access key" };
+        self.denied(&format!("because it needs the role {least}, but the {grantee} is granted the role {granted}"))
     }
 
     /// Returns a `Denied` error that names the request's first IAM action.

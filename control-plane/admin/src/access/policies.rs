@@ -1,9 +1,10 @@
-//! Narrows a management grant by the policies of the key's user.
+//! Narrows a management grant by the policies of the key's user, or of a function's role.
 //!
 //! A `Deny` statement always applies. If a statement allows anything but `execute-api` actions, every action needs an `Allow`;
-//! otherwise the grant alone decides. As on data nodes, the partition and region in a policy's ARNs are ignored. A
+//! otherwise a user's grant alone decides. As on data nodes, the partition and region in a policy's ARNs are ignored. A
 //! request is denied if a policy cannot be read or tests a condition key that has no source here.
 
+mod holder;
 mod tags;
 
 use std::{
@@ -15,35 +16,36 @@ use sluice_model::AwsAccount;
 use sluice_plan::{StateView, document::read};
 use sluice_policy::{Asked, Attached, Facts, Policy, Verdict, document_for_account};
 use sluice_proto::{
-    model::{IamPolicy, IamRole, IamUser},
+    model::{IamPolicy, IamRole},
     raft::{IamAction, IamCaller, IamTags},
 };
 
+pub(super) use self::holder::PolicyHolder;
 use super::outside_actions::OutsideAction;
 use crate::node::clock::now_seconds;
 
 /// The start of every role's normalized ARN.
 const ROLE_PREFIX: &str = "arn:aws:iam:::role/";
 
-/// Returns the first of `actions` that the policies of `user` do not allow in the request of `caller`, and the reason.
+/// Returns the first of `actions` that the policies of `holder` do not allow in the request of `caller`, and the reason.
 pub(super) fn first_denial<'a>(
     view: &StateView,
-    user: &IamUser,
+    holder: &PolicyHolder,
     arn: &str,
     caller: &IamCaller,
     actions: &'a [IamAction],
 ) -> Option<(&'a IamAction, String)> {
     let account = read::aws_account(view);
-    let policies = match read_policies(view, user, &account, None) {
+    let policies = match read_policies(view, holder, &account, None) {
         Ok(policies) => policies,
         Err(name) => return Some((actions.first()?, format!("because the policy {name} cannot be evaluated"))),
     };
-    let needs_allow = policies.iter().any(|policy| policy.allows_beyond("execute-api"));
+    let needs_allow = holder.needs_allow(&policies);
     actions.iter().find_map(|request| {
         let read_tags = || tags::resource_tags(view, caller, &request.resource);
         let facts = ConditionKeys {
             caller,
-            user,
+            holder,
             arn,
             resource_account: Some(account.id()),
             request_tags: caller.request_tags.as_ref(),
@@ -79,21 +81,21 @@ pub(super) fn first_denial<'a>(
 /// Does the same for a call to an outside service. Its regions are distinct, so an `Allow` applies only in the region that it names.
 pub(super) fn first_outside_denial(
     view: &StateView,
-    user: &IamUser,
+    holder: &PolicyHolder,
     arn: &str,
     caller: &IamCaller,
     actions: &[OutsideAction],
 ) -> Option<(IamAction, String)> {
-    let policies = match read_policies(view, user, &read::aws_account(view), Some(caller.region.as_str())) {
+    let policies = match read_policies(view, holder, &read::aws_account(view), Some(caller.region.as_str())) {
         Ok(policies) => policies,
         Err(name) => {
             return Some((actions.first()?.to_iam(), format!("because the policy {name} cannot be evaluated")));
         }
     };
-    let needs_allow = policies.iter().any(|policy| policy.allows_beyond("execute-api"));
+    let needs_allow = holder.needs_allow(&policies);
     let facts = ConditionKeys {
         caller,
-        user,
+        holder,
         arn,
         resource_account: None,
         request_tags: None,
@@ -130,20 +132,16 @@ fn denial_reason(facts: &ConditionKeys<'_>, action: &str, (is_denied, is_allowed
     }
 }
 
-/// Reads the policies of a user. The error is the name of one that is missing or unreadable.
+/// Reads the policies of a user or role. The error is the name of one that is missing or unreadable.
 fn read_policies(
     view: &StateView,
-    user: &IamUser,
+    holder: &PolicyHolder,
     account: &AwsAccount,
     region: Option<&str>,
 ) -> Result<Vec<Policy>, String> {
-    // Exhaustive, so that a new kind of policy on users cannot be ignored here.
-    let IamUser { attached_policies, level: _, user_name: _, user_id: _, create_date: _, tags: _ } = user;
-    let attached = attached_policies
-        .iter()
-        .map(|name| (name, read::by_id::<IamPolicy>(view, name).map(|policy| policy.policy_document)));
-    attached
-        .map(|(name, text)| text.and_then(|text| parse(&text, account, region)).ok_or_else(|| name.clone()))
+    let documents = holder.documents(view).into_iter();
+    documents
+        .map(|(name, text)| text.and_then(|text| parse(&text, account, region)).ok_or_else(|| name.to_owned()))
         .collect()
 }
 
@@ -223,7 +221,7 @@ fn unqualified_function(arn: &str) -> Option<&str> {
 
 struct ConditionKeys<'a> {
     caller: &'a IamCaller,
-    user: &'a IamUser,
+    holder: &'a PolicyHolder,
     arn: &'a str,
     /// `None` for an outside service, whose account is not known.
     resource_account: Option<&'a str>,
@@ -266,8 +264,8 @@ impl Facts for ConditionKeys<'_> {
         }
         if let Some(tag) = key.strip_prefix("aws:principaltag/") {
             return self
-                .user
-                .tags
+                .holder
+                .tags()
                 .iter()
                 .find(|(name, _)| name.eq_ignore_ascii_case(tag))
                 .map(|(_, value)| value.into());
@@ -277,12 +275,11 @@ impl Facts for ConditionKeys<'_> {
             "aws:securetransport" => self.caller.secure_transport.to_string().into(),
             "aws:requestedregion" => self.caller.region.as_str().into(),
             "aws:currenttime" | "aws:epochtime" => now_seconds().to_string().into(),
-            "aws:principalarn" => self.arn.into(),
             "aws:resourceaccount" if self.resource_account.is_some() => self.resource_account?.into(),
             "aws:principalaccount" => self.arn.split(':').nth(4)?.into(),
-            "aws:principaltype" => "User".into(),
-            "aws:username" => self.user.user_name.as_str().into(),
-            "aws:userid" => self.user.user_id.as_deref()?.into(),
+            "aws:principalarn" | "aws:principaltype" | "aws:username" | "aws:userid" => {
+                return self.holder.fact(key, self.arn, &self.caller.role_session_name);
+            }
             "aws:viaawsservice" | "aws:principalisawsservice" => "false".into(),
             // AWS sets these only for temporary keys.
             "aws:multifactorauthpresent" | "aws:multifactorauthage" | "aws:tokenissuetime" => return None,

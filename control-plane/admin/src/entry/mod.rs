@@ -15,6 +15,7 @@ pub(crate) mod catch_up;
 pub(crate) mod client;
 pub(crate) mod denial_recorder;
 pub(crate) mod forward;
+mod function_caller;
 pub(crate) mod signature;
 pub(crate) mod stack_caller;
 pub(crate) mod stack_store;
@@ -103,7 +104,11 @@ impl Service<Request<Body>> for EntryPoint {
         self.service.poll_ready(context)
     }
 
-    fn call(&mut self, request: Request<Body>) -> Self::Future {
+    fn call(&mut self, mut request: Request<Body>) -> Self::Future {
+        // This service calls the entry point. Storing a clone in it would be a reference cycle.
+        if request.uri().path().starts_with("/sluice.sync.v1.FunctionCalls/") {
+            request.extensions_mut().insert(self.clone());
+        }
         self.service.call(request)
     }
 }

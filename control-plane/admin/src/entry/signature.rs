@@ -189,14 +189,27 @@ impl PendingSignature {
             return Err(status);
         }
         // Only a verified request counts, so that an access key ID alone cannot exhaust a team's limit.
-        if let Some(team) = identity.team().and_then(|name| identity.verifier.keys.team(name)) {
-            identity.verifier.limiter.check(&team)?;
-        }
-        Ok(identity)
+        identity.within_call_rate()
     }
 }
 
 impl IamIdentity {
+    /// Returns the identity of a caller that needs no signature, and counts the call towards its team's rate.
+    pub(super) fn from_principal(
+        principal: IamPrincipal,
+        address: SocketAddr,
+        verifier: Verifier,
+    ) -> Result<Self, Status> {
+        Self { principal, address, verifier, identified_at: tokio::time::Instant::now() }.within_call_rate()
+    }
+
+    fn within_call_rate(self) -> Result<Self, Status> {
+        if let Some(team) = self.team().and_then(|name| self.verifier.keys.team(name)) {
+            self.verifier.limiter.check(&team)?;
+        }
+        Ok(self)
+    }
+
     /// Returns the ARN of the user or role session.
     pub fn arn(&self) -> &str {
         &self.principal.arn

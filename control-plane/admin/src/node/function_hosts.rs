@@ -1,9 +1,12 @@
-//! Warnings about data nodes that do not run functions.
+//! Reports which data nodes run functions, and with which runtimes.
 
 use std::{collections::BTreeSet, fmt, sync::Arc};
 
 use sluice_plan::{error::fault, planner::FunctionHosts};
-use sluice_proto::{admin::NodeLine, model::Diagnostic};
+use sluice_proto::{
+    admin::{FunctionRuntimes, NodeLine},
+    model::Diagnostic,
+};
 
 use crate::node::sessions::Sessions;
 
@@ -24,6 +27,12 @@ impl fmt::Debug for ConnectedHosts {
 impl FunctionHosts for ConnectedHosts {
     fn warning(&self) -> Option<Diagnostic> {
         warning(&self.0.here()?, &self.0.nodes())
+    }
+
+    fn runtimes(&self) -> Vec<(String, FunctionRuntimes)> {
+        let connected = self.0.here().unwrap_or_default();
+        let nodes = self.0.nodes().into_iter().filter(|node| connected.contains(&node.id));
+        nodes.filter_map(|node| Some((node.id, node.health?.function_runtimes?))).collect()
     }
 }
 

@@ -19,6 +19,7 @@ mod transport;
 pub(crate) use self::{
     bucket::BucketClient,
     gate::{Gate, NodeGate, Outside, RELAY_METHOD},
+    staging::{parameter_stacks, parameter_value},
 };
 pub use self::{
     client::{OutsideBody, OutsideClient},

@@ -30,11 +30,21 @@ const INLINE_POLICY: &str = "inline policy";
 fn parts_in(table: Table) -> Option<fn(&[u8]) -> Parts> {
     let parts: fn(&[u8]) -> Parts = match table {
         Table::Function => |bytes| {
-            let Function { aliases, versions, .. } = Function::decode(bytes).unwrap_or_default();
+            let Function { aliases, versions, event_invoke_configs, provisioned_concurrency_configs, .. } =
+                Function::decode(bytes).unwrap_or_default();
             // Permissions are resources of their own.
             let settings = |alias: FunctionAlias| FunctionAlias { policy: None, ..alias }.encode_to_vec();
-            let aliases = aliases.into_iter().map(|(name, alias)| (("alias", name), settings(alias)));
-            aliases.chain(versions.into_keys().map(|number| (("version", number), Vec::new()))).collect()
+            let provisioned = |qualifier: &str| {
+                provisioned_concurrency_configs.get(qualifier).map(prost::Message::encode_to_vec).unwrap_or_default()
+            };
+            let aliases = aliases
+                .into_iter()
+                .map(|(name, alias)| (("alias", name.clone()), [settings(alias), provisioned(&name)].concat()));
+            let versions = versions.into_keys().map(|number| (("version", number.clone()), provisioned(&number)));
+            let configs = event_invoke_configs
+                .into_iter()
+                .map(|(qualifier, config)| (("event invoke config", qualifier), config.encode_to_vec()));
+            aliases.chain(versions).chain(configs).collect()
         },
         Table::IamRole => |bytes| {
             let policies = IamRole::decode(bytes).unwrap_or_default().inline_policies.into_iter();
@@ -84,9 +94,14 @@ pub(super) fn extend(view: &StateView, step: Option<&StackStep>, rows: &mut Vec<
         let after = parts(document);
         let before = documents.insert(object_id(row), after.clone());
         let before = before.or_else(|| Some(parts(&view.get(row.table(), &row.key)?.bytes))).unwrap_or_default();
+        // A resource that removes its own part also removes the parts that depend on it, such as an alias's event invoke config.
+        let removes_own = before
+            .keys()
+            .filter(|name| !after.contains_key(*name))
+            .any(|(kind, name)| resource.is_some() && owner(view, &part_row(row, kind, name)).as_ref() == resource);
         for (name, _) in before.iter().filter(|(name, settings)| after.get(*name) != Some(*settings)) {
             let part = part_row(row, name.0, &name.1);
-            if resource.is_some_and(|resource| is_lost(view, resource, &part)) {
+            if !removes_own && resource.is_some_and(|resource| is_lost(view, resource, &part)) {
                 let subject = format!("{} {}", name.0, name.1);
                 let message =
                     format!("the {} of {} was deleted outside the stack", subject.trim_end(), describe_row(row));

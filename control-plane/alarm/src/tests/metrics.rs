@@ -2,7 +2,7 @@
 
 use sluice_model::check::alarm::metric_names;
 use sluice_proto::{
-    admin::{GetMetricsReply, Metric, Point},
+    admin::{FunctionPoint, GetMetricsReply, Metric, Point},
     model::Alarm,
     telemetry::{By, Figures, Variant},
 };
@@ -47,6 +47,24 @@ fn throttling_disconnects_and_rate_come_from_the_request_counts() {
         ("Rate", "Average", 4.0),
     ] {
         assert_eq!(value(&watching(metric, statistic, &[]), &items), Some(expected), "{metric} {statistic}");
+    }
+}
+
+#[test]
+fn function_metrics_have_lambdas_samples_and_ignore_request_counts() {
+    let function = FunctionPoint { invocations: 8, errors: 2, throttles: 2, concurrent_executions: 3, duration: None };
+    let items =
+        |function| [Metric { points: vec![Point { count: 99, function, ..Point::default() }], ..Metric::default() }];
+    for (metric, statistic, expected) in [
+        ("Invocations", "Sum", 8.0),
+        ("Errors", "Sum", 2.0),
+        ("Errors", "Average", 0.25),
+        ("Throttles", "Average", 0.2),
+        ("ConcurrentExecutions", "Maximum", 3.0),
+    ] {
+        let alarm = watching(metric, statistic, &[]);
+        assert_eq!(value(&alarm, &items(Some(function.clone()))), Some(expected), "{metric} {statistic}");
+        assert_eq!(value(&alarm, &items(None)), None, "{metric} {statistic}");
     }
 }
 

@@ -2,7 +2,7 @@
 
 use sluice_admin::FUNCTION_HOSTS_METADATA;
 use sluice_proto::{
-    admin::{GetRequest, ListRequest, WaitRequest},
+    admin::{GetRequest, ListNodesRequest, ListRequest, NodeLine, WaitRequest},
     model::{Function, Kind, Revision},
 };
 use sluice_rpc::admin::fleet_client::FleetClient;
@@ -52,5 +52,20 @@ impl AdminClient {
         let request = GetRequest { r#ref: Some(reference::<Function>(&[name])), ..GetRequest::default() };
         let response = self.config().get(request).await.ok()?;
         String::from_utf8(response.metadata().get_bin(FUNCTION_HOSTS_METADATA)?.to_bytes().ok()?.to_vec()).ok()
+    }
+
+    /// Returns the leader's status of all data nodes.
+    pub(crate) async fn data_nodes(&self) -> Result<Vec<NodeLine>> {
+        let mut fleet = FleetClient::new(self.channel()).max_decoding_message_size(usize::MAX);
+        let (mut nodes, mut request) =
+            (Vec::new(), ListNodesRequest { role: Some("data".to_owned()), ..ListNodesRequest::default() });
+        loop {
+            let reply = fleet.list_nodes(request.clone()).await?.into_inner();
+            nodes.extend(reply.items);
+            if reply.next_page_token.is_empty() {
+                return Ok(nodes);
+            }
+            request.page_token = Some(reply.next_page_token);
+        }
     }
 }

@@ -6,6 +6,7 @@
 
 mod actions;
 mod body;
+mod function_calls;
 mod guard;
 mod relay;
 mod s3;
@@ -29,7 +30,7 @@ use self::{
     body::{BodyBudget, BodyError, RequestBody, SMALL_BYTES_MAX},
     target::Target,
 };
-pub use self::{guard::RequestGuard, stacks::run_stacks};
+pub use self::{function_calls::add_function_calls_service, guard::RequestGuard, stacks::run_stacks};
 use crate::{
     client::AdminClient,
     error::{AdminError, AwsError, OperationError},
@@ -204,8 +205,19 @@ impl ManagementApi {
         exchange.operation =
             routed.filter(|(operation, _)| operation.route.is_some()).map(|(operation, _)| operation.name);
 
-        let (address, routed_name) = (exchange.connection.address, exchange.operation);
+        let routed_name = exchange.operation;
         let (body, identity) = self.authenticate(exchange, routed_name).await?;
+        self.execute(exchange, body, identity).await
+    }
+
+    /// Decodes, authorizes and runs an authenticated request. `identity` is `None` for a trusted loopback client.
+    async fn execute(
+        &self,
+        exchange: &mut Exchange,
+        body: Bytes,
+        identity: Option<IamIdentity>,
+    ) -> Result<Response<Bytes>, AwsError> {
+        let address = exchange.connection.address;
         if exchange.target.service.is_none() {
             exchange.service = target::query_service(&exchange.head, &body).and_then(stacks::find_service);
         }

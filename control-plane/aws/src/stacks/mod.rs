@@ -10,6 +10,7 @@
 //! | `lifecycle` | starts operations |
 //! | `plan` | turns a request into a checked template and its changes |
 //! | `preview`, `references` | finds the changes that the template itself does not show |
+//! | `parameters` | finds the SSM parameters that a function reads |
 //! | `tags` | names an object's stack in its tags |
 //! | `evaluation`, `outputs` | evaluates a template against the existing resources |
 //! | `resources`, `outside` | the resource types |
@@ -25,6 +26,7 @@ mod grpc;
 mod lifecycle;
 mod outputs;
 mod outside;
+mod parameters;
 mod plan;
 mod preview;
 mod record;
@@ -41,6 +43,7 @@ pub use self::grpc::add_stacks_service;
 pub(crate) use self::{
     api::{SERVICE, iam_actions},
     context::Engine,
+    parameters::read_parameters,
     runner::supervise,
     tags::add_stack_tags,
 };

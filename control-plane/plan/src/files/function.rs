@@ -7,6 +7,7 @@
 //! ```
 //!
 //! A spec without `versions`, `aliases` or `eventSourceMappings` leaves the stored ones in place, because the Lambda API adds them.
+//! The same holds for `eventInvokeConfigs` and `provisionedConcurrencyConfigs`.
 
 use sluice_proto::{
     admin::Object,
@@ -33,6 +34,8 @@ pub(super) fn plan(planner: &mut Planner<'_>, object: &Object) -> Result<ObjectP
     spec.write_out("policy");
     ["versions", "aliases"].into_iter().for_each(|field| spec.write_out_each(field, "policy"));
     let [has_versions, has_aliases] = ["versions", "aliases"].map(|field| spec.names().any(|name| name == field));
+    let [has_event_configs, has_provisioned] =
+        ["eventInvokeConfigs", "provisionedConcurrencyConfigs"].map(|field| spec.contains(field));
     let has_mappings = spec.contains("eventSourceMappings");
     let desired = spec.document::<Function>(&[("functionName", NAME_IS_OUTSIDE)]);
     let Some(desired) = desired.filter(|_| spec.faults.is_empty()) else { return Err(AdminError::faults(spec.faults)) };
@@ -46,6 +49,12 @@ pub(super) fn plan(planner: &mut Planner<'_>, object: &Object) -> Result<ObjectP
     }
     if !has_aliases {
         desired.aliases = stored.aliases;
+    }
+    if !has_event_configs {
+        desired.event_invoke_configs = stored.event_invoke_configs;
+    }
+    if !has_provisioned {
+        desired.provisioned_concurrency_configs = stored.provisioned_concurrency_configs;
     }
     if !has_mappings {
         desired.event_source_mappings = stored.event_source_mappings;

@@ -1,7 +1,7 @@
 //! Plans changes to metric alarms.
 
 use sluice_model::check::alarm::{check, cloudwatch::unavailable_reason, is_name};
-use sluice_proto::model::{Alarm, Diagnostic, Stage, VpcLink};
+use sluice_proto::model::{Alarm, Diagnostic, Function, Stage, VpcLink};
 
 use super::{OperationPlan, Planner, checked, planned, seconds};
 use crate::{
@@ -50,6 +50,14 @@ impl Planner<'_> {
         }
         if let Some(node) = dimension("NodeId").filter(|id| self.view.nodes().iter().all(|node| node.id != **id)) {
             return warning("NodeId", format!("there is no node {node}"), "see `sluice node list`".to_owned());
+        }
+        if let Some(name) = dimension("FunctionName") {
+            let (missing, hint) = match read::by_id::<Function>(self.view, name) {
+                None => (format!("there is no function {name}"), "see `sluice function list`"),
+                Some(function) if function.endpoint.is_empty() => return None,
+                Some(_) => (format!("function {name} is remote"), "only local functions have metrics"),
+            };
+            return warning("FunctionName", missing, hint.to_owned());
         }
         let api = dimension("ApiId")?;
         if !read::api_exists(self.view, api) {

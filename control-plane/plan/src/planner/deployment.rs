@@ -51,7 +51,7 @@ impl Tools {
         let callees = callees(view, &credentials, &[entries], stage.unwrap_or(&unstaged));
         let staging = stage.map(|stage| Staging { stage, callees: &callees });
         let mut warnings = self.compiler.compile(deployment, entries, &credentials, staging)?;
-        warnings.extend(self.function_host_warnings(&callees, entries, stage));
+        warnings.extend(self.function_host_warnings(view, &callees, entries, stage));
         warnings.extend(default_credential_warnings(view, entries, stage));
         Ok(warnings)
     }

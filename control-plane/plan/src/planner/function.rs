@@ -1,14 +1,16 @@
 //! Plans changes to the functions that `AWS` and `AWS_PROXY` integrations invoke.
 
 mod event_source;
-mod layer;
+pub(super) mod layer;
+mod logging;
+pub(super) mod review;
 mod version;
 
 use sluice_compile::{Callees, Entry, callees_needed};
 use sluice_model::{
     Diagnostics,
     check::function::is_name,
-    function::{LATEST, MASK, has_plain_variables, has_policy, has_sealed_variables, policies},
+    function::{LATEST, MASK, has_plain_variables, has_policy, has_sealed_variables, policies, qualifier_settings},
     level,
 };
 use sluice_proto::{
@@ -18,6 +20,7 @@ use sluice_proto::{
 
 use super::{OperationPlan, Planner, Tools, checked, level_fits, planned};
 use crate::{
+    StateView,
     document::{read, resource_kind::row_of},
     error::{AdminError, fault},
     function_code,
@@ -47,6 +50,9 @@ impl Planner<'_> {
         }
         let key = self.tools.secrets.credentials(self.view)?;
         let before = before.and_then(|before| key.open_variables(before.document));
+        if let Some(before) = &before {
+            qualifier_settings::remove_orphaned(&mut function, before);
+        }
         let mut refs = function_code::resolve(self.view, &mut function, before.as_ref())?;
         let mut warnings = unmask(&mut function, before.as_ref())?;
         warnings.extend(checked(&function)?);
@@ -55,6 +61,7 @@ impl Planner<'_> {
                 refs.push(archive);
             }
         }
+        logging::check(&function, before.as_ref())?;
         version::check_policies(&function)?;
         if before.as_ref().is_some_and(has_policy) && !has_policy(&function) {
             let message = "the function's last resource policy is removed, so every API can invoke it";
@@ -66,12 +73,15 @@ impl Planner<'_> {
         warnings.extend(crate::team::caller_warnings(self.view, Table::Function, &function.function_name, texts));
         version::check_immutable(&function, before.as_ref())?;
         self.identify_mappings(&mut function, before.as_ref())?;
+        version::record_read_only(&mut function, before.as_ref(), self.view.level());
         version::record_history(&mut function, before.as_ref(), self.now_ms);
         self.leveled(&mut function)?;
         if function.code.is_some() {
             warnings
                 .extend(self.tools.function_hosts.warning().map(|warning| Diagnostic { at: "code".into(), ..warning }));
         }
+        let hosts = self.tools.function_hosts.runtimes();
+        warnings.extend(self.tools.review_function(self.view, &function, &hosts).into_iter().map(Diagnostic::from));
         if let Some(name) = &function.credential {
             let found = read::find::<Credential>(self.view, std::slice::from_ref(name)).ok_or_else(|| {
                 let hint = format!("create it: `sluice credential create {name}`, see its --help");
@@ -107,20 +117,30 @@ impl Planner<'_> {
 }
 
 impl Tools {
-    /// Returns a warning for each function that a deployment calls and that some data nodes cannot run.
+    /// Returns warnings for each function that a deployment calls and that some data nodes cannot run as it requests.
     pub(super) fn function_host_warnings(
         &self,
+        view: &StateView,
         callees: &Callees,
         entries: &[Entry],
         stage: Option<&Stage>,
     ) -> Vec<Diagnostic> {
-        let found = callees.functions.local().next().and_then(|_| self.function_hosts.warning());
-        let Some(found) = found else { return Vec::new() };
+        if callees.functions.local().next().is_none() {
+            return Vec::new();
+        }
+        let (disabled, hosts) = (self.function_hosts.warning(), self.function_hosts.runtimes());
         let called = callees_needed(entries, stage.unwrap_or(&Stage::default()));
         let local = callees.functions.local().filter(|function| &*function.version == LATEST);
         let local = local.map(|function| &function.document.function_name);
-        let local = local.filter(|name| called.contains(&(Table::Function, (*name).clone())));
-        local.map(|name| Diagnostic { at: format!("functions[{name:?}]"), ..found.clone() }).collect()
+        let mut warnings = Vec::new();
+        for name in local.filter(|name| called.contains(&(Table::Function, (*name).clone()))) {
+            let at = format!("functions[{name:?}]");
+            warnings.extend(disabled.iter().map(|found| Diagnostic { at: at.clone(), ..found.clone() }));
+            let Some(function) = read::by_id::<Function>(view, name) else { continue };
+            let found = self.review_function(view, &function, &hosts).into_iter().map(Diagnostic::from);
+            warnings.extend(found.map(|found| Diagnostic { at: format!("{at}.{}", found.at), ..found }));
+        }
+        warnings
     }
 }
 

@@ -6,7 +6,7 @@ use prost::Message as _;
 use sluice_model::{
     day::DAY_MS,
     level,
-    log_group::{RETENTION_DAYS_MAX, function_group, row_key},
+    log_group::{RETENTION_DAYS_MAX, function_groups, row_key},
 };
 use sluice_proto::{
     model::{Function, LogGroup, LogResourcePolicy},
@@ -98,7 +98,8 @@ impl Planner<'_> {
     fn obsolete_log_deletions(&self, except: &[String]) -> Vec<RowChange> {
         let oldest_ms = self.now_ms.saturating_sub((RETENTION_DAYS_MAX + 1) * DAY_MS);
         let functions = read::all::<Function>(self.view);
-        let in_use: BTreeSet<_> = functions.iter().map(|function| vec![row_key(&function_group(function))]).collect();
+        let in_use: BTreeSet<_> =
+            functions.iter().flat_map(function_groups).map(|group| vec![row_key(&group)]).collect();
         let mut records = self.view.list::<&str>(Table::LogDeletion, &[], None, usize::MAX - 1).items;
         records.retain(|(key, stored)| {
             let is_old = LogDeletion::decode(stored.bytes.clone()).is_ok_and(|deletion| {

@@ -63,6 +63,7 @@ pub(crate) use closed::newly_closed;
 pub(crate) use deploy::deploy_planned;
 pub use dry_run::DryRun;
 pub(crate) use edge::{WafTarget, removed_protection};
+pub use function::layer::unmapped_layer;
 pub use iam::ACCESS_KEY;
 pub(crate) use served::Served;
 pub(crate) use stage::{no_canary, stage_row, stage_stamped, unserved_settings};
@@ -82,6 +83,11 @@ pub trait FunctionHosts: Debug + Send + Sync {
     /// Returns a warning, without a field path, if no data node runs functions or some connected ones do not. Returns `None` if that is
     /// unknown.
     fn warning(&self) -> Option<Diagnostic>;
+
+    /// Returns the ID and the runtimes of each connected data node that has reported them.
+    fn runtimes(&self) -> Vec<(String, sluice_proto::admin::FunctionRuntimes)> {
+        Vec::new()
+    }
 }
 
 /// The services and caches that all plans of a node share.
@@ -102,6 +108,7 @@ pub struct Tools {
     pub stage_reviews: StageReviewCache,
     /// The source of warnings about data nodes that do not run functions.
     pub function_hosts: Box<dyn FunctionHosts>,
+    extensions: function::review::ExtensionCache,
 }
 
 impl Tools {
@@ -115,6 +122,7 @@ impl Tools {
             route_lists: RouteListCache::default(),
             stage_reviews: StageReviewCache::default(),
             function_hosts,
+            extensions: function::review::ExtensionCache::default(),
         }
     }
 

@@ -6,8 +6,8 @@ use std::collections::BTreeSet;
 
 use bytes::Bytes;
 use sluice_model::{
-    check::alarm::cloudwatch::{API_NAME, unavailable_reason},
-    log_group::{EXECUTION_GROUP_PREFIX, access_group, function_group, row_key},
+    check::alarm::cloudwatch::{API_NAME, unavailable_reason, watches_functions},
+    log_group::{EXECUTION_GROUP_PREFIX, access_group, function_groups, row_key},
 };
 use sluice_proto::{
     model::{Alarm, Certificate, Credential, Function, Portal, Stage, Team, VpcLink, WebAcl},
@@ -75,7 +75,9 @@ impl MemberChange<'_> {
                 .then_some("use a profile or the identity of a data node; provide an access key"),
             Table::Function => {
                 let (old, new) = self.versions::<Function>(row, bytes);
-                self.check_log_group(row, Some(&function_group(&old)), Some(&function_group(&new)))?;
+                for group in function_groups(&new).difference(&function_groups(&old)) {
+                    self.check_log_group(row, None, Some(group))?;
+                }
                 let is_added = !directories(&new).is_subset(&directories(&old));
                 is_added.then_some("run code from a directory of the data nodes; upload the code")
             }
@@ -137,7 +139,8 @@ impl MemberChange<'_> {
         let api = api.and_then(|rest| rest.split("%2F").next()).filter(|id| read::api_exists(self.before, id));
         api.is_some_and(|id| is_foreign(Table::RestApi, id))
             || read::all::<Function>(self.before).iter().any(|function| {
-                row_key(&function_group(function)) == group && is_foreign(Table::Function, &function.function_name)
+                function_groups(function).iter().any(|name| row_key(name) == group)
+                    && is_foreign(Table::Function, &function.function_name)
             })
             || read::all::<Stage>(self.before).iter().any(|stage| {
                 access_group(stage).is_some_and(|name| row_key(name) == group)
@@ -149,6 +152,8 @@ impl MemberChange<'_> {
     fn may_monitor(&self, alarm: &Alarm) -> bool {
         let is_own = |object: &ObjectId| object.ownership(self.after).team == self.team.name;
         unavailable_reason(alarm).is_some()
+            // Such an alarm gets only the metrics that are stamped with its team's ID.
+            || watches_functions(alarm)
             || alarm.dimensions.contains_key(API_NAME)
             || monitored_objects(self.after, alarm).iter().any(is_own)
     }

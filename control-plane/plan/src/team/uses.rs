@@ -6,10 +6,10 @@ use std::collections::BTreeSet;
 
 use sluice_compile::callees_named;
 use sluice_model::{
-    check::alarm::cloudwatch::API_NAME,
+    check::alarm::cloudwatch::{API_NAME, watches_functions},
     ids::ACCOUNT_ID,
     layer::{LayerRef, mapped_layer},
-    log_group::{access_group, function_group, row_key},
+    log_group::{access_group, function_groups, row_key},
     target::cloud_map::DEFAULT_CREDENTIAL,
 };
 use sluice_proto::{
@@ -92,7 +92,7 @@ fn roles(arns: Vec<String>) -> Vec<ObjectId> {
 }
 
 fn function_references(view: &StateView, function: Function) -> Vec<ObjectId> {
-    let mut named = vec![log_group(&function_group(&function))];
+    let mut named: Vec<_> = function_groups(&function).iter().map(|name| log_group(name)).collect();
     let account = read::by_id::<Account>(view, ACCOUNT_ID).filter(|_| !function.layers.is_empty()).unwrap_or_default();
     let layers = function.layers.iter().map(|layer| mapped_layer(&account, &layer.arn).unwrap_or(&layer.arn));
     let layers = layers.filter_map(LayerRef::parse).map(|layer| layer.name);
@@ -153,6 +153,7 @@ pub(super) fn monitored_objects(view: &StateView, alarm: &Alarm) -> Vec<ObjectId
         let (table, ids) = match dimension.as_str() {
             "ApiId" => (Table::RestApi, vec![value.clone()]),
             "VpcLinkId" => (Table::VpcLink, vec![value.clone()]),
+            "FunctionName" if watches_functions(alarm) => (Table::Function, vec![value.clone()]),
             "WebACL" => (Table::WebAcl, web_acls_with_metric(view, value)),
             API_NAME => (Table::RestApi, read::ids_by_name(view, Table::RestApi, value)),
             _ => continue,

@@ -2,6 +2,7 @@
 
 use std::time::{SystemTime, UNIX_EPOCH};
 
+use sluice_model::function::qualifier_settings::PROVISIONING_REPORTS_MAX;
 use sluice_proto::{admin::NodeHealth, sync::Beat};
 
 /// The maximum length of each error message in a data node's health status, so that the status of all nodes fits in one gRPC message.
@@ -24,6 +25,7 @@ pub(super) fn from_beat(beat: &Beat, previous: Option<&NodeHealth>, now: SystemT
         ids.retain(|id| id.len() <= RUNTIME_BYTES_MAX);
         ids.truncate(RUNTIMES_MAX);
     }
+    health.provisioning.truncate(PROVISIONING_REPORTS_MAX);
     for text in [
         &mut health.last_good_error,
         &mut health.function_code_error,
@@ -33,6 +35,7 @@ pub(super) fn from_beat(beat: &Beat, previous: Option<&NodeHealth>, now: SystemT
     ]
     .into_iter()
     .chain(health.open_breakers.iter_mut())
+    .chain(health.provisioning.iter_mut().flat_map(|one| [&mut one.function_name, &mut one.version, &mut one.error]))
     {
         text.truncate((0..=TEXT_BYTES_MAX).rfind(|end| text.is_char_boundary(*end)).unwrap_or(0));
     }

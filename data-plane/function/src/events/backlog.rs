@@ -28,6 +28,8 @@ pub struct Backlog(Arc<Shared>);
 struct Shared {
     usage: Mutex<Usage>,
     is_draining: AtomicBool,
+    /// Each batch from a queue holds a clone.
+    drain_guard: Arc<()>,
     logs: Logs,
     pending: Gauge,
     accepted: Counter,
@@ -69,6 +71,7 @@ impl Backlog {
         Self(Arc::new(Shared {
             usage: Mutex::default(),
             is_draining: AtomicBool::new(false),
+            drain_guard: Arc::default(),
             logs,
             pending: metrics.gauge(&metric::FUNCTION_ASYNC_EVENTS_PENDING, &[]),
             accepted: counter("accepted"),
@@ -84,11 +87,16 @@ impl Backlog {
         self.0.is_draining.store(is_draining, Ordering::Relaxed);
     }
 
-    /// Waits until no event is pending. Cancel-safe.
+    /// Waits until no event is pending and no batch from a queue is running. Cancel-safe.
     pub async fn emptied(&self) {
-        while self.usage().events() > 0 {
+        while self.usage().events() > 0 || Arc::strong_count(&self.0.drain_guard) > 1 {
             tokio::time::sleep(POLL_INTERVAL).await;
         }
+    }
+
+    /// Makes [`Self::emptied`] wait until the result is dropped.
+    pub(crate) fn delay_drain(&self) -> Arc<()> {
+        Arc::clone(&self.0.drain_guard)
     }
 
     pub(crate) fn is_draining(&self) -> bool {

@@ -1,8 +1,8 @@
 //! Scheduling and retries of asynchronous events.
 //!
 //! AWS, "Asynchronous invocation": a failed event runs again after one minute and once more after two further minutes, and expires after
-//! six hours. No more events are dispatched at once than the function's concurrency limit, so a long queue does not block its synchronous
-//! calls. The caller supplies the time.
+//! six hours. The invoked qualifier's current settings can lower both limits. Events are dispatched only a little ahead of the function's
+//! processes, so a long queue does not block its synchronous calls. The caller supplies the time.
 //!
 //! An event runs only while the owner for which it was accepted has its function.
 
@@ -17,12 +17,17 @@ use sluice_pipeline::Outcome;
 use super::backlog::{AsyncEvent, Backlog};
 use super::record::Record;
 use super::store::EventStore;
-use crate::pool::processes_max;
+use crate::pool::reservation;
 
 const RETRY_DELAYS: [Duration; 2] = [Duration::from_secs(60), Duration::from_secs(120)];
 const AGE_MAX: Duration = Duration::from_secs(6 * 3600);
 /// How long a new event waits for its function. A direct invocation can reach the node before the change that creates or moves it.
 const CONFIGURATION_DELAY_MAX: Duration = Duration::from_secs(60);
+/// The number of events that are dispatched at once to a function without a reservation, or two for each process if that is more.
+const DISPATCHED_MIN: usize = 10;
+const EXHAUSTED: [&str; 3] =
+    ["the function failed, and has no retries", "the function failed 2 times", "the function failed 3 times"];
+const TOO_OLD: &str = "it was queued for longer than its maximum age";
 const EXPIRED: &str = "it was queued for more than 6 hours";
 
 /// An asynchronous invocation that is queued or running.
@@ -30,6 +35,9 @@ const EXPIRED: &str = "it was queued for more than 6 hours";
 pub(crate) struct Queued {
     pub(crate) accepted: AsyncEvent,
     expires: Instant,
+    /// The latest start of the current attempt.
+    pub(crate) deadline: Instant,
+    retries_max: usize,
 }
 
 /// The asynchronous events of all functions.
@@ -57,6 +65,25 @@ impl FunctionQueue {
 }
 
 impl Queued {
+    fn new(accepted: AsyncEvent, expires: Instant) -> Self {
+        Self { accepted, expires, deadline: expires, retries_max: RETRY_DELAYS.len() }
+    }
+
+    /// Applies the settings of the invoked qualifier, which are in `latest`. Returns the reason if the event must not run any more.
+    fn configure(&mut self, latest: &LocalFunction, now: Instant) -> Option<&'static str> {
+        let qualifier = self.accepted.event.qualifier.as_deref().unwrap_or(LATEST);
+        let config = latest.document.event_invoke_configs.get(qualifier).copied().unwrap_or_default();
+        let age_max =
+            config.maximum_event_age_in_seconds.map(|seconds| Duration::from_secs(seconds.unsigned_abs().into()));
+        let retries = config.maximum_retry_attempts.and_then(|count| usize::try_from(count).ok());
+        self.deadline = now + age_max.unwrap_or(AGE_MAX).saturating_sub(self.age(now));
+        self.retries_max = retries.unwrap_or(usize::MAX).min(RETRY_DELAYS.len());
+        if now >= self.deadline {
+            return Some(if age_max.is_some() { TOO_OLD } else { EXPIRED });
+        }
+        (self.accepted.failures > self.retries_max).then(|| EXHAUSTED[self.accepted.failures.min(EXHAUSTED.len()) - 1])
+    }
+
     fn age(&self, now: Instant) -> Duration {
         AGE_MAX.saturating_sub(self.expires.saturating_duration_since(now))
     }
@@ -68,7 +95,7 @@ impl Queued {
 
 impl EventQueue {
     pub(crate) fn push(&mut self, accepted: AsyncEvent, now: Instant) {
-        self.make_ready(Queued { accepted, expires: now + AGE_MAX });
+        self.make_ready(Queued::new(accepted, now + AGE_MAX));
     }
 
     /// Queues the events of a previous run, with their attempts and age. `unix_now` is `now` on the system clock.
@@ -103,7 +130,7 @@ impl EventQueue {
                 accepted.accept(store.file(record.path));
                 // The clock may have been set back.
                 let delay = record.retry.saturating_sub(unix_now).min(RETRY_DELAYS[1]);
-                self.delayed.push((now + delay, Queued { accepted, expires: now + remaining }));
+                self.delayed.push((now + delay, Queued::new(accepted, now + remaining)));
             } else {
                 records.push(record);
             }
@@ -111,10 +138,12 @@ impl EventQueue {
     }
 
     /// Dequeues the asynchronous events that can start now, each paired with its function. `current` looks up `$LATEST` of a function, with
-    /// its present owner. An event for a published version uses the definition that is stored with it.
+    /// its present owner. An event for a published version uses the definition that is stored with it. `processes` counts a
+    /// version's processes.
     pub(crate) fn start(
         &mut self,
         current: impl Fn(&str) -> Option<(OwnerId, Arc<LocalFunction>)>,
+        processes: impl Fn(&LocalFunction) -> usize,
         now: Instant,
     ) -> Vec<(Arc<LocalFunction>, Queued)> {
         let mut started = Vec::new();
@@ -123,14 +152,16 @@ impl EventQueue {
                 queue.discard_orphaned(now);
                 continue;
             };
-            while let Some(next) = queue.ready.pop_front() {
-                if now >= next.expires {
-                    next.accepted.discard(EXPIRED);
+            while let Some(mut next) = queue.ready.pop_front() {
+                if let Some(reason) = next.configure(&current, now) {
+                    next.accepted.discard(reason);
                     continue;
                 }
                 let accepted = &next.accepted.function;
                 let function = Arc::clone(if &*accepted.version == LATEST { &current } else { accepted });
-                if queue.running >= processes_max(&function.document) {
+                if queue.running
+                    >= reservation(&function).unwrap_or_else(|| DISPATCHED_MIN.max(2 * processes(&function)))
+                {
                     queue.ready.push_front(next);
                     break;
                 }
@@ -147,7 +178,7 @@ impl EventQueue {
         if let Some(queue) = self.functions.get_mut(&event.key()) {
             queue.running -= 1;
         }
-        match (outcome, RETRY_DELAYS.get(event.accepted.failures)) {
+        match (outcome, RETRY_DELAYS[..event.retries_max].get(event.accepted.failures)) {
             (Outcome::Returned(_), _) => event.accepted.succeed(),
             // The function did not run, so this is no attempt.
             (Outcome::Throttled, _) => self.delayed.push((now, event)),
@@ -155,7 +186,7 @@ impl EventQueue {
                 event.accepted.record_failure(*delay);
                 self.delayed.push((now + *delay, event));
             }
-            (Outcome::Failed(_), None) => event.accepted.discard("the function failed 3 times"),
+            (Outcome::Failed(_), None) => event.accepted.discard(EXHAUSTED[event.retries_max]),
         }
     }
 

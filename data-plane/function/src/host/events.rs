@@ -1,14 +1,15 @@
 //! Passes queued asynchronous events to the process pools.
 
 use std::collections::HashMap;
+use std::pin::pin;
 use std::sync::Arc;
 use std::time::Instant;
 
 use sluice_compile::{LocalFunction, Teams};
 use sluice_model::{function::LATEST, owner::OwnerId};
-use sluice_pipeline::SnapshotSource;
+use sluice_pipeline::{Outcome, ProcessWait, SnapshotSource};
 use sluice_proto::raft::Table;
-use tokio::sync::oneshot;
+use tokio::time::timeout_at;
 
 use super::Host;
 use crate::events::record::{Record, unix_time};
@@ -49,11 +50,26 @@ impl Host {
             let latest = functions.find(|one| one.document.function_name == name && &*one.version == LATEST)?;
             Some(with_owner(teams, latest))
         };
-        for (function, queued) in self.queue.start(current, Instant::now()) {
+        let processes = |function: &LocalFunction| self.pools.get(&function.digest).map_or(0, |pool| pool.running);
+        for (function, queued) in self.queue.start(current, processes, Instant::now()) {
             let team = teams.function_owner(&function.document.function_name).cloned();
-            let (reply, outcome) = oneshot::channel();
-            self.take(Call { function, event: queued.accepted.event.clone(), reply }, team, source);
-            self.attempts.spawn(async move { (queued, outcome_of(outcome).await) });
+            let wait = ProcessWait::default();
+            let (reply, outcome) = self.metrics.channel(&function, team.as_deref(), &queued.accepted.event);
+            self.take(
+                Call { function, event: queued.accepted.event.clone(), reply, wait: wait.clone(), is_nested: false },
+                team,
+                source,
+            );
+            self.attempts.spawn(async move {
+                let mut outcome = pin!(outcome_of(outcome));
+                let outcome = match timeout_at(queued.deadline.into(), &mut outcome).await {
+                    Ok(outcome) => outcome,
+                    // The event returns to the queue, which drops it.
+                    Err(_) if wait.is_waiting() => Outcome::Throttled,
+                    Err(_) => outcome.await,
+                };
+                (queued, outcome)
+            });
         }
     }
 }

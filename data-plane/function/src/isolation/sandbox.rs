@@ -11,6 +11,7 @@ use std::sync::atomic::Ordering;
 
 use sluice_confine::Policy;
 use sluice_model::owner::OwnerId;
+use sluice_proto::model::Function;
 use tempfile::TempDir;
 
 use super::{Isolation, TMP};
@@ -48,14 +49,21 @@ pub(crate) struct Sandbox {
 
 impl Isolation {
     /// Prepares the confinement of a process. `layers` is the directory of the function's merged layers.
-    pub(crate) fn sandbox(self: &Arc<Self>, code: &Code, layers: Option<&Path>) -> Result<Sandbox, String> {
+    pub(crate) fn sandbox(
+        self: &Arc<Self>,
+        function: &Function,
+        code: &Code,
+        layers: Option<&Path>,
+    ) -> Result<Sandbox, String> {
         let (hidden, fingerprint) = self.refresh();
         let (mut task_root, mut layer_root) = (code.folder(), layers.unwrap_or(Path::new(LAYER_ROOT)));
         let real = task_root.canonicalize().map_err(|error| format!("cannot open {}: {error}", task_root.display()))?;
         let can_mount = |parent: &str| self.mechanisms.mount_namespace && Path::new(parent).is_dir();
         let mut policy = Policy::default();
         if !matches!(code, Code::Placed(_)) {
-            policy.writable.push(real.clone());
+            let is_read_only = function.read_only_from_version.is_some();
+            let paths = if is_read_only { &mut policy.read_only } else { &mut policy.writable };
+            paths.push(real.clone());
             if can_mount("/var") && !real.starts_with(TASK_ROOT) {
                 task_root = Path::new(TASK_ROOT);
                 policy.mounts.push((real.clone(), task_root.to_owned()));
@@ -88,6 +96,20 @@ impl Isolation {
         (policy.directory, policy.open_files_max) = (Some(task_root.to_owned()), Some(FILES_MAX));
         let (task_root, layer_root) = (task_root.to_owned(), layer_root.to_owned());
         Ok(Sandbox { isolation: Arc::clone(self), policy, fingerprint, code: real, task_root, layer_root, tmp })
+    }
+
+    /// Builds the command that runs one of the node's interpreters with a function's rights, because a function may have replaced it.
+    pub(crate) fn probe_command(&self, arguments: &[OsString]) -> io::Result<Command> {
+        let path = std::env::var_os("PATH").unwrap_or_default();
+        let mut policy = Policy::default();
+        (policy.mechanisms, policy.hidden) = (self.mechanisms, self.refresh().0);
+        policy.user = self.user.map(|user| (user.uid, user.gid));
+        if self.is_enabled() {
+            policy.required = std::env::split_paths(&path).filter(|path| path.to_str().is_some()).collect();
+            let others = self.other_directories(&self.folder, &policy);
+            policy.hidden.extend(others);
+        }
+        policy.command(arguments, [("PATH".to_owned(), path)])
     }
 
     fn create_tmp(&self) -> io::Result<TempDir> {

@@ -15,6 +15,7 @@ use sluice_pipeline::{Batch, LineHead, LineSink, LocalEvent, Log};
 use uuid::Uuid;
 
 use crate::logs::Logs;
+use crate::logs::framing::{LINE_BYTES_MAX, split_point};
 
 /// Maximum bytes of log lines retained per invocation.
 const EVENT_BYTES_MAX: usize = 32 * 1024;
@@ -60,6 +61,19 @@ impl Sinks {
     }
 }
 
+/// Splits a record into the lines of the execution log, which have no line breaks and a limited length.
+pub(super) fn lines(record: &str) -> impl Iterator<Item = &str> {
+    record.split('\n').flat_map(|line| {
+        let mut rest = Some(line.trim_end_matches('\r'));
+        std::iter::from_fn(move || {
+            let text = rest?;
+            let (piece, after) = text.split_at(split_point(text.as_bytes(), LINE_BYTES_MAX));
+            rest = Some(after).filter(|after| !after.is_empty());
+            Some(piece)
+        })
+    })
+}
+
 /// The output lines of one invocation.
 #[derive(Debug, Default)]
 pub(crate) struct Printed {
@@ -85,11 +99,14 @@ impl Printed {
         Self { of: event.stage.clone().zip(id), ..Self::default() }
     }
 
-    /// Appends a line, dropping lines from the middle if the buffer is over its limit.
+    /// Appends the lines of `text`, dropping lines from the middle if the buffer is over its limit.
     pub(crate) fn add(&mut self, time_ms: u64, text: &str) {
-        if self.of.is_none() {
-            return;
+        if self.of.is_some() {
+            lines(text).for_each(|line| self.add_line(time_ms, line));
         }
+    }
+
+    fn add_line(&mut self, time_ms: u64, text: &str) {
         self.bytes += LINE_BYTES + text.len();
         self.lines.push_back(Line { time_ms, text: text.to_owned() });
         if self.left_out == 0 && self.bytes <= EVENT_BYTES_MAX / 2 {

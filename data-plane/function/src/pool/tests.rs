@@ -1,8 +1,10 @@
 //! Pool tests, with channels standing in for processes.
 
+use sluice_proto::model::Function;
+
 use super::*;
 
-fn function(most: Option<i32>, ahead: Option<i32>) -> Arc<LocalFunction> {
+pub(crate) fn function(most: Option<i32>, ahead: Option<i32>) -> Arc<LocalFunction> {
     let (reserved_concurrent_executions, provisioned_concurrent_executions) = (most, ahead);
     let document =
         Function { reserved_concurrent_executions, provisioned_concurrent_executions, ..Function::default() };
@@ -16,9 +18,9 @@ fn function(most: Option<i32>, ahead: Option<i32>) -> Arc<LocalFunction> {
 
 /// Returns a call with request ID `id`, and the receiver for its outcome.
 fn call(id: &str) -> (Call, oneshot::Receiver<Outcome>) {
-    let (reply, outcome) = oneshot::channel();
     let event = LocalEvent { payload: Bytes::new(), request_id: id.to_owned(), ..LocalEvent::default() };
-    (Call { function: function(None, None), event, reply }, outcome)
+    let (reply, outcome) = crate::metrics::FunctionMetrics::default().channel(&function(None, None), None, &event);
+    (Call { wait: ProcessWait::default(), is_nested: false, function: function(None, None), event, reply }, outcome)
 }
 
 /// Simulates a process that starts and initializes. Returns the receiver for its first call.
@@ -121,16 +123,56 @@ fn processes_end_that_were_idle_for_long_but_for_those_that_are_to_be_there() {
 
 #[test]
 fn a_function_without_a_process_claims_that_of_another_after_a_while_and_one_at_a_time() {
-    let (mut pool, now) = (Pool::new(function(None, None)), Instant::now());
+    let (mut pool, now, second) = (Pool::new(function(None, None)), Instant::now(), Duration::from_secs(1));
     let (call, outcome) = call("1");
     assert!(pool.take(call).is_none());
-    pool.crowded(now);
-    assert!(!pool.claims_process(now));
-    let due = now + CLAIM_AFTER;
-    assert!(pool.claims_process(due) && !pool.claims_process(due));
-    assert!(pool.turn(due + CLAIM_AFTER) < (0, due + CLAIM_AFTER), "it goes before one that has just lost its process");
-    assert!(pool.claims_process(due + CLAIM_AFTER), "nobody has given it one");
+    pool.block(Limit::Processes, now);
+    let due = now + second;
+    assert!(!pool.may_claim(now) && pool.may_claim(due));
+    pool.record_claim(due);
+    assert!(!pool.may_claim(due));
+    assert!(
+        pool.turn(due + second) < (false, false, 0, due + second),
+        "it goes before one that has just lost its process"
+    );
+    assert!(pool.may_claim(due + second), "nobody has given it one");
     drop(outcome);
-    assert!(!pool.claims_process(due + 2 * CLAIM_AFTER), "its caller has given up");
+    assert!(!pool.may_claim(due + 2 * second), "its caller has given up");
+    pool.remove_abandoned();
     assert!(!pool.wants_process(due));
+}
+
+#[test]
+fn a_burst_starts_many_processes_only_if_its_calls_are_slow() {
+    for (finished, expected) in [(20, [4, 4, 4, 4]), (0, [4, 12, 36, 100])] {
+        let (mut pool, now) = (Pool::new(function(None, None)), Instant::now());
+        let (calls, _outcomes): (Vec<_>, Vec<_>) = (0..100).map(|_| call("id")).unzip();
+        calls.into_iter().for_each(|call| assert!(pool.take(call).is_none()));
+        let mut given = Vec::new();
+        let processes = [(); 4].map(|()| {
+            while pool.wants_process(now) {
+                pool.started();
+            }
+            given.extend((0..pool.starting).map(|_| began(&mut pool, now)));
+            pool.begin_measurement();
+            given.extend((0..finished).map(|_| ready(&mut pool, now)));
+            pool.end_measurement();
+            pool.running
+        });
+        assert_eq!(processes, expected);
+    }
+}
+
+#[test]
+fn nested_calls_go_first_and_are_throttled_if_they_stall() {
+    let (mut pool, now) = (Pool::new(function(Some(1), None)), Instant::now());
+    pool.started();
+    let [(outer, mut waiting), (first, _outcome), (second, mut throttled)] = ["outer", "first", "second"].map(call);
+    for call in [outer, Call { is_nested: true, ..first }, Call { is_nested: true, ..second }] {
+        assert!(pool.take(call).is_none());
+    }
+    assert_eq!(id_of(&mut began(&mut pool, now)).as_deref(), Some("first"));
+    pool.block(Limit::Reservation, now);
+    assert_eq!([(); 5].map(|()| pool.check_stall()), [None, None, None, Some(Limit::Reservation), None]);
+    assert!(matches!(throttled.try_recv(), Ok(Outcome::Throttled)) && waiting.try_recv().is_err());
 }

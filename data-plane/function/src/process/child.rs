@@ -16,8 +16,10 @@ use tracing::warn;
 use crate::error::{error, executable_memory_hint, exited, out_of_memory, timed_out};
 use crate::isolation::Sandbox;
 use crate::logs::Logs;
-use crate::logs::output::Output;
+use crate::logs::output::{Incomplete, Output};
+use crate::logs::platform::Status;
 use crate::logs::printed::Printed;
+use crate::logs::writer::LogWriter;
 use crate::memory;
 use crate::runtime::program;
 use crate::warden::Group;
@@ -39,11 +41,12 @@ pub(super) struct Running {
     pub(super) output: Output,
     pub(super) function: Arc<LocalFunction>,
     pub(super) logs: Logs,
+    pub(super) log: LogWriter,
     /// The request ID of the current or most recent invocation.
     pub(super) request_id: String,
     /// The current invocation's output that has not been flushed yet.
     pub(super) printed: Printed,
-    /// The last line that the process printed.
+    /// The last line that the process printed during its initialization.
     pub(super) last_line: String,
     /// The time of the last memory check. It is not reset between invocations, so that a series of short ones is checked too.
     pub(super) memory_checked: Instant,
@@ -77,7 +80,7 @@ impl Running {
                     }
                 }
                 () = sleep_until(until.unwrap_or_else(Instant::now)), if until.is_some() => return Err(End::TimedOut),
-                () = self.output.readable() => self.read(),
+                () = self.output.readable() => self.read(Incomplete::Buffer),
             }
         }
     }
@@ -85,7 +88,14 @@ impl Running {
     fn exceeds_memory(&mut self) -> bool {
         self.memory_checked = Instant::now();
         let limit = u64::from(program::memory_mib(&self.function.document).unsigned_abs());
-        self.child.id().is_some_and(|process| memory::exceeds(process, limit))
+        self.measure_memory() > limit && self.child.id().is_some_and(|process| memory::exceeds(process, limit))
+    }
+
+    /// Returns the resident size in MiB, and records it for the log's reports.
+    fn measure_memory(&mut self) -> u64 {
+        let resident_mib = self.child.id().map_or(0, memory::resident_mib);
+        self.log.observe_memory(resident_mib);
+        resident_mib
     }
 
     /// Logs that an idle process exceeded its memory limit, since there is no caller to receive the error.
@@ -105,20 +115,45 @@ impl Running {
         Duration::from_secs(seconds.unsigned_abs().into())
     }
 
+    /// Ends the initialization. The memory is measured now, because an invocation may end before the first periodic check.
+    pub(super) fn initialized(&mut self) {
+        self.log.initialized();
+        self.measure_memory();
+    }
+
+    /// Logs the remaining output of a failed initialization, and its report.
+    pub(super) fn init_failed(&mut self, error: &[u8]) {
+        self.read(Incomplete::Emit);
+        self.measure_memory();
+        self.log.init_failed(error);
+    }
+
     /// Attributes further output to `event`.
     pub(super) fn began(&mut self, event: &LocalEvent) {
         // Flush output that the function wrote after its previous response.
         self.hand_over(StatusCode::OK);
         self.request_id.clone_from(&event.request_id);
         self.printed = Printed::of(event);
+        self.log.start(&event.request_id);
+    }
+
+    /// Logs the remaining output of the current invocation, and its report.
+    pub(super) fn finish(&mut self, status: Status) {
+        self.read(Incomplete::Emit);
+        self.log.finish(status);
     }
 
     /// Reads and logs the available output of the process.
-    pub(super) fn read(&mut self) {
-        let function = &self.function.document.function_name;
-        self.output.read(|line| {
-            self.printed.add(self.logs.write(function, &self.request_id, line), line);
-            line.clone_into(&mut self.last_line);
+    pub(super) fn read(&mut self, incomplete: Incomplete) {
+        self.output.read(incomplete, |entry| {
+            let logged = self.log.output(entry);
+            if let Some((time_ms, message)) = logged {
+                self.printed.add(time_ms, message);
+            }
+            if self.request_id.is_empty() {
+                let message = logged.map_or(entry.text, |(_, message)| message);
+                message.lines().next_back().unwrap_or_default().clone_into(&mut self.last_line);
+            }
         });
     }
 
@@ -129,21 +164,21 @@ impl Running {
 
     /// Builds the error payload for an invocation whose process ended.
     pub(super) fn failure(&mut self, end: &End) -> Bytes {
-        self.read();
+        self.read(Incomplete::Emit);
         let (kind, why) = match end {
             End::Exited(status) => ("Runtime.ExitError", exited(*status)),
             End::OutOfMemory => ("Runtime.OutOfMemory", out_of_memory(program::memory_mib(&self.function.document))),
             End::TimedOut => ("Sandbox.Timedout", timed_out(self.timeout())),
         };
         let message = format!("RequestId: {} Error: {why}", self.request_id);
-        let time_ms = self.logs.write(&self.function.document.function_name, &self.request_id, &message);
-        self.printed.add(time_ms, &message);
+        self.printed.add(self.log.notice(&message), &message);
+        self.log.finish(if matches!(end, End::TimedOut) { Status::Timeout } else { Status::Error(kind.into()) });
         error(kind, &message)
     }
 
     /// Builds the error payload for a failed initialization. The last output line usually gives the cause.
     pub(super) fn unstarted(&mut self, end: &End) -> Bytes {
-        self.read();
+        self.read(Incomplete::Emit);
         let why = match end {
             End::Exited(status) => format!("its process exited with {status}"),
             End::OutOfMemory => "its process exceeded the function's memory limit".to_owned(),
@@ -159,7 +194,7 @@ impl Running {
     pub(super) async fn end(mut self) {
         drop(self.group.take());
         drop(timeout(GONE_WITHIN, self.child.wait()).await);
-        self.read();
+        self.read(Incomplete::Emit);
         self.hand_over(StatusCode::OK);
         // Deleting the temporary files can take seconds.
         let sandbox = self.sandbox;

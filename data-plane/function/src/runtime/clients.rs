@@ -18,8 +18,12 @@ use crate::error::executable_memory_hint;
 /// The names and contents of a client's files. The first is the entry point.
 type Client = &'static [(&'static str, &'static str)];
 
-pub(super) const NODEJS: Client =
-    &[("nodejs.cjs", include_str!("../nodejs.cjs")), ("connections.cjs", include_str!("clients/connections.cjs"))];
+pub(super) const NODEJS: Client = &[
+    ("nodejs.cjs", include_str!("../nodejs.cjs")),
+    ("connections.cjs", include_str!("clients/connections.cjs")),
+    ("sdk_v2.cjs", crate::SDK_V2_PRELOAD),
+    ("console.cjs", include_str!("clients/console.cjs")),
+];
 pub(super) const PYTHON: Client = &[
     ("python_runtime.py", include_str!("clients/python_runtime.py")),
     ("sluice_connections.py", include_str!("clients/sluice_connections.py")),
@@ -27,6 +31,7 @@ pub(super) const PYTHON: Client = &[
 pub(super) const RUBY: Client = &[("ruby_runtime.rb", include_str!("clients/ruby_runtime.rb"))];
 const JAVA: Client = &[
     ("Main.java", include_str!("clients/java/Main.java")),
+    ("Log.java", include_str!("clients/java/Log.java")),
     ("Bean.java", include_str!("clients/java/Bean.java")),
     ("Binder.java", include_str!("clients/java/Binder.java")),
     ("BoundType.java", include_str!("clients/java/BoundType.java")),

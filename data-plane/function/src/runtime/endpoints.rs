@@ -8,7 +8,7 @@ use std::str::Split;
 use sluice_model::check::account::is_region;
 
 /// The variable that sets the endpoint of all services.
-pub(super) const ALL_SERVICES: &str = "AWS_ENDPOINT_URL";
+pub(crate) const ALL_SERVICES: &str = "AWS_ENDPOINT_URL";
 
 /// Returns the variables for `region`. An endpoint's key is `*`, `SERVICE` or `SERVICE.REGION`.
 pub(super) fn variables<'a>(

@@ -1,7 +1,9 @@
 //! Prepares what Lambda provides to a function: its runtime, its layers, and the keys of its role.
 
 mod clients;
-mod endpoints;
+pub(crate) mod endpoints;
+pub(crate) mod hints;
+pub(crate) mod interpreters;
 pub(crate) mod layers;
 pub(crate) mod program;
 pub(crate) mod role;
@@ -15,6 +17,7 @@ pub(crate) use self::clients::directory as clients_directory;
 
 /// The directory in which Lambda puts layers.
 const OPT: &str = "/opt";
+const WRAPPER_VARIABLE: &str = "AWS_LAMBDA_EXEC_WRAPPER";
 
 /// A family of Lambda runtime IDs.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -59,6 +62,6 @@ pub(crate) struct Directories<'a> {
 }
 
 /// Returns one of the function's own environment variables.
-fn variable<'a>(function: &'a Function, name: &str) -> Option<&'a str> {
+pub(crate) fn variable<'a>(function: &'a Function, name: &str) -> Option<&'a str> {
     function.environment.as_ref()?.variables.get(name).map(String::as_str)
 }

@@ -4,24 +4,24 @@
 //! package search paths from the node's environment. See `isolation` for resource limits.
 
 use std::collections::{BTreeMap, HashSet};
-use std::ffi::{OsStr, OsString};
+use std::ffi::OsString;
 use std::net::SocketAddr;
-use std::os::unix::fs::PermissionsExt as _;
 use std::path::{Path, PathBuf};
+use std::sync::LazyLock;
 
 use sluice_compile::LocalFunction;
 use sluice_model::limits;
 use sluice_proto::model::Function;
-use sluice_settings::addons;
+use sluice_settings::{addons, interpreters::is_executable};
 
+use super::interpreters::{self, Interpreter};
 use super::layers::rewrite_paths;
-use super::{Directories, Language, OPT, clients, search_paths, variable};
+use super::{Directories, Language, OPT, WRAPPER_VARIABLE, clients, hints, search_paths, variable};
 use crate::isolation::Program;
 
 const DOTNET_UNSUPPORTED: &str =
     "Sluice has no .NET runtime; publish a self-contained executable for the runtime provided.al2023";
 const JDK_MISSING: &str = "javac was not found in the data node's PATH; install JDK 11 or later";
-const WRAPPER_VARIABLE: &str = "AWS_LAMBDA_EXEC_WRAPPER";
 /// Options that shorten the JVM's start and reduce its memory.
 const JAVA_OPTIONS: [&str; 6] = [
     "-XX:+UseSerialGC",
@@ -35,6 +35,15 @@ const JAVA_OPTIONS: [&str; 6] = [
 const JVM_OVERHEAD_MIB: i32 = 64;
 /// The percentage of a function's memory available to its heap. The rest is for the runtime itself.
 const HEAP_PERCENT: i32 = 90;
+/// The wrapper in the layer of Lambda Web Adapter.
+const ADAPTER_WRAPPER: &str = "/opt/bootstrap";
+
+/// Lambda's locale if the machine has it, and otherwise the UTF-8 locale that C libraries include.
+static LOCALE: LazyLock<&str> = LazyLock::new(|| {
+    let listed = std::process::Command::new("/usr/bin/locale").arg("-a").output();
+    let has_english = listed.is_ok_and(|list| String::from_utf8_lossy(&list.stdout).contains("en_US.utf8"));
+    if has_english { "en_US.UTF-8" } else { "C.UTF-8" }
+});
 
 /// Returns the memory limit of each process of `function`, in MiB.
 pub(crate) fn memory_mib(function: &Function) -> i32 {
@@ -50,8 +59,9 @@ pub(crate) async fn build(
     extra: &BTreeMap<String, String>,
     directories: Directories<'_>,
     api: SocketAddr,
+    interpreter: Interpreter,
 ) -> Result<Program, String> {
-    let arguments = arguments(document, directories).await?;
+    let arguments = arguments(document, directories, interpreter.command).await?;
     let mut function = document.clone();
     let own = &mut function.environment.get_or_insert_default().variables;
     if directories.layer_root != Path::new(OPT) {
@@ -69,36 +79,25 @@ pub(crate) async fn build(
     Ok(Program { arguments, environment, readable })
 }
 
-async fn arguments(function: &Function, directories: Directories<'_>) -> Result<Vec<OsString>, String> {
-    let path = program_path(function, directories.layers);
-    let find = |wanted: &str| {
-        find(&path, wanted).ok_or_else(|| {
-            let places = path.to_string_lossy();
-            format!(
-                "{wanted} was not found in {places} on this data node; install it, or set PATH in the \
-                 function's environment"
-            )
-        })
-    };
+/// Completes the command of the function's interpreter.
+async fn arguments(
+    function: &Function,
+    directories: Directories<'_>,
+    mut arguments: Vec<OsString>,
+) -> Result<Vec<OsString>, String> {
     let install = |client| clients::install(directories.node, client).map(PathBuf::into_os_string);
     let (runtime, heap_mib) = (&*function.runtime, memory_mib(function) * HEAP_PERCENT / 100);
-    let mut arguments: Vec<OsString> = match Language::parse(runtime).0 {
+    match Language::parse(runtime).0 {
         Language::Nodejs => {
-            vec![find("node")?.into(), format!("--max-old-space-size={heap_mib}").into(), install(clients::NODEJS)?]
+            arguments.extend([format!("--max-old-space-size={heap_mib}").into(), install(clients::NODEJS)?])
         }
-        Language::Python => {
-            let exact = find(runtime).ok().filter(|_| is_python_version(runtime));
-            [python(exact, find("python3"))?, vec!["-u".into(), install(clients::PYTHON)?]].concat()
-        }
-        Language::Ruby => vec![find("ruby")?.into(), "-EUTF-8".into(), install(clients::RUBY)?],
+        Language::Python => arguments.extend(["-u".into(), install(clients::PYTHON)?]),
+        Language::Ruby => arguments.extend(["-EUTF-8".into(), install(clients::RUBY)?]),
         Language::Java => {
-            let (java, javac) = (find("java")?, find_javac().ok_or(JDK_MISSING)?);
-            let classes = clients::compile_java(directories.node, &javac).await?;
-            let mut arguments: Vec<OsString> =
-                vec![java.into(), format!("-Xmx{}m", heap_mib - JVM_OVERHEAD_MIB).into()];
+            let classes = clients::compile_java(directories.node, &find_javac().ok_or(JDK_MISSING)?).await?;
+            arguments.push(format!("-Xmx{}m", heap_mib - JVM_OVERHEAD_MIB).into());
             arguments.extend(JAVA_OPTIONS.map(OsString::from));
             arguments.extend(["-cp".into(), classes.into_os_string(), "sluice.runtime.Main".into()]);
-            arguments
         }
         Language::Dotnet => return Err(DOTNET_UNSUPPORTED.to_owned()),
         // As on Lambda, these two runtimes ignore a wrapper.
@@ -107,9 +106,11 @@ async fn arguments(function: &Function, directories: Directories<'_>) -> Result<
             let in_layers = directories.layers.and_then(|_| executable("/opt/bootstrap", directories).ok());
             return Ok(vec![executable("bootstrap", directories).or_else(|error| in_layers.ok_or(error))?]);
         }
-    };
+    }
     if let Some(wrapper) = variable(function, WRAPPER_VARIABLE).filter(|wrapper| !wrapper.is_empty()) {
-        arguments.insert(0, executable(wrapper, directories).map_err(|error| format!("{WRAPPER_VARIABLE}: {error}"))?);
+        let hint = if wrapper == ADAPTER_WRAPPER { format!("; {}", hints::WEB_ADAPTER) } else { String::new() };
+        let found = executable(wrapper, directories).map_err(|error| format!("{WRAPPER_VARIABLE}: {error}{hint}"));
+        arguments.insert(0, found?);
     }
     Ok(arguments)
 }
@@ -130,17 +131,8 @@ fn executable(path: &str, directories: Directories<'_>) -> Result<OsString, Stri
     Ok(directories.task_root.join(path).into())
 }
 
-/// Returns the directories in which the node looks for a function's interpreter.
-fn program_path(function: &Function, layers: Option<&Path>) -> OsString {
-    match (variable(function, "PATH"), layers) {
-        (Some(path), Some(layers)) => rewrite_paths(path, layers).into(),
-        (Some(path), None) => path.into(),
-        (None, _) => std::env::var_os("PATH").unwrap_or_default(),
-    }
-}
-
 fn find_javac() -> Option<PathBuf> {
-    find(&std::env::var_os("PATH")?, "javac")
+    interpreters::find(&interpreters::node_path(), "javac")
 }
 
 /// Returns `NAME: REASON` for the first function, by name, whose runtime this node lacks.
@@ -156,20 +148,16 @@ pub(crate) fn first_missing_runtime(mut functions: Vec<&Function>) -> Option<Str
 }
 
 fn missing_runtime(function: &Function) -> Option<String> {
-    let (runtime, path) = (&*function.runtime, program_path(function, None));
-    let program = match Language::parse(runtime).0 {
-        Language::Nodejs => "node",
-        Language::Python if is_python_version(runtime) && find(&path, runtime).is_some() => return None,
-        Language::Python => "python3",
-        Language::Ruby => "ruby",
-        Language::Java if find_javac().is_none() => return Some(JDK_MISSING.to_owned()),
-        Language::Java => "java",
-        Language::Dotnet => return Some(DOTNET_UNSUPPORTED.to_owned()),
-        Language::Go | Language::Provided => return None,
-    };
-    find(&path, program)
-        .is_none()
-        .then(|| format!("the runtime {runtime:.32} needs {program}, which was not found in PATH"))
+    let runtime = &*function.runtime;
+    match Language::parse(runtime).0 {
+        Language::Java if find_javac().is_none() => Some(JDK_MISSING.to_owned()),
+        Language::Dotnet => Some(DOTNET_UNSUPPORTED.to_owned()),
+        _ => {
+            let language = sluice_model::function::runtime::Language::from_runtime(runtime)?;
+            (!interpreters::exists(function, language))
+                .then(|| format!("the runtime {runtime:.32} needs {}, which was not found in PATH", language.program()))
+        }
+    }
 }
 
 /// Returns the variables of Lambda that a function may override, for example to call services in another region.
@@ -184,7 +172,7 @@ fn defaults(
         ("AWS_DEFAULT_REGION", region.into()),
         ("AWS_XRAY_CONTEXT_MISSING", "LOG_ERROR".into()),
         ("LAMBDA_RUNTIME_DIR", clients::directory(directories.node).into()),
-        ("LANG", "en_US.UTF-8".into()),
+        ("LANG", (*LOCALE).into()),
         ("TZ", ":UTC".into()),
     ];
     let (language, version) = Language::parse(runtime);
@@ -212,52 +200,22 @@ fn reserved(function: &Function, version: &str, folder: &Path, api: SocketAddr) 
         ("AWS_LAMBDA_FUNCTION_NAME", name.into()),
         ("AWS_LAMBDA_FUNCTION_VERSION", version.into()),
         ("AWS_LAMBDA_INITIALIZATION_TYPE", "on-demand".into()),
-        ("AWS_LAMBDA_LOG_GROUP_NAME", text(format!("/aws/lambda/{name}"))),
-        ("AWS_LAMBDA_LOG_STREAM_NAME", text(format!("[{version}]{}", api.port()))),
         ("AWS_LAMBDA_RUNTIME_API", text(api.to_string())),
         ("LAMBDA_TASK_ROOT", folder.into()),
         ("_HANDLER", (&function.handler).into()),
     ]
 }
 
-/// Searches the directories in `path` for the executable `name`, as a shell does.
-fn find(path: &OsStr, name: &str) -> Option<PathBuf> {
-    std::env::split_paths(path).map(|folder| folder.join(name)).find(|file| is_executable(file))
-}
-
-fn is_executable(file: &Path) -> bool {
-    std::fs::metadata(file).is_ok_and(|found| found.is_file() && found.permissions().mode() & 0o111 != 0)
-}
-
-/// Builds a command that runs the `exact` Python version if it works, and the `default` version otherwise.
-///
-/// Compiled packages need the exact version, but it may be an inactive pyenv or asdf shim. A shell therefore tests it first, with the
-/// function's user and environment.
-fn python(exact: Option<PathBuf>, default: Result<PathBuf, String>) -> Result<Vec<OsString>, String> {
-    const TRY_FIRST: &str = r#"python=$1; "$0" -S -c '' 2>/dev/null && python=$0; shift; exec "$python" "$@""#;
-    match (exact, default) {
-        (Some(exact), Ok(default)) if exact.canonicalize().ok() != default.canonicalize().ok() => {
-            Ok(vec!["/bin/sh".into(), "-c".into(), TRY_FIRST.into(), exact.into(), default.into()])
-        }
-        (Some(exact), Err(_)) => Ok(vec![exact.into()]),
-        (_, default) => Ok(vec![default?.into()]),
-    }
-}
-
-/// Returns whether a runtime has the form `python3.12`.
-fn is_python_version(runtime: &str) -> bool {
-    runtime.strip_prefix("python3.").is_some_and(|minor| minor.parse::<u8>().is_ok())
-}
-
 #[cfg(test)]
 mod tests {
-    use std::{fs::Permissions, process::Command};
+    use std::{fs::Permissions, os::unix::fs::PermissionsExt as _, time::Duration};
 
     use futures_util::FutureExt as _;
     use sluice_model::{AwsAccount, Digest};
     use sluice_proto::model::{Account, Environment};
 
     use super::*;
+    use crate::{FunctionSettings, isolation::Isolation};
 
     fn function(runtime: &str, variables: &[(&str, &str)]) -> LocalFunction {
         let variables = variables.iter().map(|(name, value)| ((*name).into(), (*value).into())).collect();
@@ -282,8 +240,12 @@ mod tests {
         let path = folder.to_str().unwrap();
         let directories =
             Directories { node: folder, code: folder, layers: None, task_root: folder, layer_root: Path::new(OPT) };
+        let settings = FunctionSettings { folder: folder.into(), user: None, processes_max: 1, idle: Duration::ZERO };
+        let isolation = Isolation::new(&settings, sluice_confine::Mechanisms::default(), None);
         let run = |runtime: &str| {
-            build(&function(runtime, &[("PATH", path)]), &BTreeMap::new(), directories, api).now_or_never().unwrap()
+            let function = function(runtime, &[("PATH", path)]);
+            let interpreter = interpreters::select(&function.document, None, &isolation).now_or_never().unwrap()?;
+            build(&function, &BTreeMap::new(), directories, api, interpreter).now_or_never().unwrap()
         };
         let missing_python = || first_missing_runtime(vec![&function("python3.12", &[("PATH", path)]).document]);
         assert!(missing_python().unwrap().starts_with("orders: the runtime python3.12 needs python3"));
@@ -308,24 +270,5 @@ mod tests {
         program("node");
         run("nodejs20.x").unwrap();
         assert_eq!(std::fs::read_to_string(folder.join("runtime/nodejs.cjs")).unwrap(), clients::NODEJS[0].1);
-    }
-
-    #[test]
-    fn the_exact_python_version_is_used_if_it_works() {
-        let directory = tempfile::tempdir().unwrap();
-        let script = |name: &str, body: &str| {
-            let file = directory.path().join(name);
-            std::fs::write(&file, format!("#!/bin/sh\n{body}\n")).unwrap();
-            std::fs::set_permissions(&file, Permissions::from_mode(0o755)).unwrap();
-            file
-        };
-        let default = script("default", r#"echo default "$@""#);
-        let (exact, shim) = (script("exact", r#"[ "$1" = -S ] || echo exact "$@""#), script("shim", "exit 127"));
-        for (exact, expected) in [(exact, "exact -u file\n"), (shim, "default -u file\n")] {
-            let program = python(Some(exact), Ok(default.clone())).unwrap();
-            let output = Command::new(&program[0]).args(&program[1..]).args(["-u", "file"]).output().unwrap();
-            assert_eq!(String::from_utf8_lossy(&output.stdout), expected);
-        }
-        assert_eq!(python(Some(default.clone()), Err(String::new())).unwrap(), [default.into_os_string()]);
     }
 }

@@ -10,7 +10,7 @@ use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::Duration;
 
 use futures_util::future::join_all;
-use sluice_compile::{AccessKey, Credentials, LocalFunction, Signing};
+use sluice_compile::{AccessKey, CompiledCredential, Credentials, LocalFunction, Signing};
 use sluice_model::function::role_name;
 use sluice_pipeline::SnapshotSource;
 use sluice_sign::Signer;
@@ -46,6 +46,12 @@ pub enum CredentialAccess {
     Marked,
     /// All credentials, as in a development cluster.
     All,
+}
+
+impl CredentialAccess {
+    pub(crate) fn allows(self, credential: &CompiledCredential) -> bool {
+        self == Self::All || credential.is_for_functions()
+    }
 }
 
 /// The variables that a function gets from its role.
@@ -135,10 +141,21 @@ impl RoleKeys {
         by_name.into_values().collect()
     }
 
+    /// Returns the function's credential, or the reason that it may have no key.
+    pub(crate) fn signing_or_reason(
+        &self,
+        credentials: &Credentials,
+        function: &LocalFunction,
+    ) -> Result<Signing, String> {
+        let no_role = || "the function has no role, and there is no default credential".to_owned();
+        self.signing(credentials, function)
+            .ok_or_else(|| explain_missing(credentials, function).unwrap_or_else(no_role))
+    }
+
     /// Returns the function's credential, if it may have the key.
     fn signing(&self, credentials: &Credentials, function: &LocalFunction) -> Option<Signing> {
         let credential = credentials.for_function(&function.document)?;
-        let is_allowed = self.access == CredentialAccess::All || credential.is_for_functions();
+        let is_allowed = self.access.allows(&credential);
         is_allowed.then(|| Signing { credential, service: "sts".into(), region: function.account.region().into() })
     }
 }

@@ -1,5 +1,7 @@
 //! The interface to the runtime that runs functions on this data node.
 
+mod process_wait;
+
 use std::pin::Pin;
 use std::sync::Arc;
 
@@ -8,6 +10,7 @@ use http::HeaderValue;
 use sluice_compile::{LocalFunction, Teams};
 use tokio::sync::mpsc;
 
+pub use self::process_wait::ProcessWait;
 use crate::telemetry::counters::StageName;
 
 /// An invocation of a function that runs on this node.
@@ -80,6 +83,20 @@ pub trait LocalFunctions: Send + Sync {
     fn invoke_for_owner(&self, _teams: &Teams, function: &Arc<LocalFunction>, event: LocalEvent) -> Running {
         self.invoke(function, event)
     }
+
+    /// Like [`Self::invoke_for_owner`], and records in `wait` whether the invocation waits for a process.
+    fn invoke_recording_wait(
+        &self,
+        teams: &Teams,
+        function: &Arc<LocalFunction>,
+        event: LocalEvent,
+        _wait: ProcessWait,
+    ) -> Running {
+        self.invoke_for_owner(teams, function, event)
+    }
+
+    /// Counts in the function's metrics a call that was throttled without being passed on.
+    fn count_throttle(&self, _teams: &Teams, _function: &Arc<LocalFunction>, _event: &LocalEvent) {}
 
     /// Like [`Self::enqueue_durably`], on behalf of the function's owner in `teams`. The event runs only for that owner.
     fn enqueue_for_owner(

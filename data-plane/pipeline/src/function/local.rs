@@ -4,6 +4,7 @@
 //! if its caller stops waiting.
 
 use std::{
+    pin::pin,
     sync::{Arc, Mutex},
     time::{Duration, Instant},
 };
@@ -24,7 +25,7 @@ use super::{
 use crate::{
     body::BUFFERED_BODY_BYTES_MAX,
     context::{
-        local_functions::{LocalEvent, NotQueued, Outcome},
+        local_functions::{LocalEvent, NotQueued, Outcome, ProcessWait},
         per_core::Core,
     },
     request::headers::TRACE_ID,
@@ -34,6 +35,8 @@ const INVOCATION_TYPE: HeaderName = HeaderName::from_static("x-amz-invocation-ty
 const CLIENT_CONTEXT: HeaderName = HeaderName::from_static("x-amz-client-context");
 const THROTTLED: &str = "TooManyRequestsException";
 const NO_FUNCTIONS: &str = "running functions is not enabled on this data node: see --limits-functions";
+/// How long a direct or test invocation waits for a process. The SDKs stop reading after a minute, and would miss the reason.
+const DIRECT_WAIT_MAX: Duration = Duration::from_secs(30);
 /// The shortest time between two warnings that functions are disabled.
 const WARNING_INTERVAL: Duration = Duration::from_secs(60);
 
@@ -63,7 +66,7 @@ pub(super) async fn invoke(
     let event = LocalEvent {
         chunks: sender,
         qualifier,
-        client_context: header(CLIENT_CONTEXT).as_deref().and_then(client_context),
+        client_context: header(CLIENT_CONTEXT).as_deref().and_then(LocalEvent::decode_client_context),
         payload: if payload.is_empty() { Bytes::from_static(b"{}") } else { payload },
         request_id: value(call.values, &ValueSource::Context(ContextVariable::RequestId)),
         trace_id: trace_id.and_then(|id| id.to_str().ok()).unwrap_or_default().to_owned(),
@@ -77,13 +80,17 @@ pub(super) async fn invoke(
         return Ok(rejection::response(StatusCode::BAD_REQUEST, INVALID_CONTENT, &format!("{NOT_JSON}: {error}")));
     }
     let left = backend.timeout.saturating_sub(call.began.elapsed());
+    let throttle = |event: &LocalEvent| {
+        core.functions.iter().for_each(|functions| functions.count_throttle(teams, function, event));
+        throttled()
+    };
     match header(INVOCATION_TYPE).as_deref() {
         // AWS: a reserved concurrency of 0 disables the function.
-        _ if function.document.reserved_concurrent_executions == Some(0) => return Ok(throttled()),
+        _ if function.document.reserved_concurrent_executions == Some(0) => return Ok(throttle(&event)),
         Some("Event") => {
             let team = teams.function_owner(&function.document.function_name);
             if team.is_some_and(|team| team.processes_max == Some(0)) {
-                return Ok(throttled());
+                return Ok(throttle(&event));
             }
             let late = |_| Fault::new(FaultKind::Timeout, "the event was not stored within the integration timeout");
             return timeout(left, Box::pin(enqueue(core, teams, function, event))).await.map_err(late);
@@ -95,23 +102,42 @@ pub(super) async fn invoke(
         warn_disabled(function);
         return Ok(failed(format!(r#"{{"errorType":"Sandbox.Unavailable","errorMessage":"{NO_FUNCTIONS}"}}"#).into()));
     };
-    let running = functions.invoke_for_owner(teams, function, event);
-    let late = |_| Fault::new(FaultKind::Timeout, "the function did not respond within the integration timeout");
+    let wait = ProcessWait::default();
+    let wait_max = if event.stage.is_none() { left.min(DIRECT_WAIT_MAX) } else { left };
+    let running = functions.invoke_recording_wait(teams, function, event, wait.clone());
+    let began = call.began;
+    let late = || Fault::new(FaultKind::Timeout, wait.describe_timeout(began, Instant::now()));
     let outcome = match chunks {
-        None => timeout(left, running).await.map_err(late)?,
-        Some(chunks) => match timeout(left, LocalOutput::start(chunks, running)).await.map_err(late)? {
-            Ok(output) => {
-                let body = core.upstreams.with_stream_timeouts(Body::boxed(output), call.began + backend.timeout);
-                return Ok(BackendResponse { status: StatusCode::OK, headers: HeaderMap::new(), body });
+        None => within(running, left, &wait, wait_max).await.ok_or_else(late)?,
+        Some(chunks) => {
+            match within(LocalOutput::start(chunks, running), left, &wait, wait_max).await.ok_or_else(late)? {
+                Ok(output) => {
+                    let body = core.upstreams.with_stream_timeouts(Body::boxed(output), call.began + backend.timeout);
+                    return Ok(BackendResponse { status: StatusCode::OK, headers: HeaderMap::new(), body });
+                }
+                Err(outcome) => outcome,
             }
-            Err(outcome) => outcome,
-        },
+        }
     };
     Ok(match outcome {
         Outcome::Returned(payload) => answer(StatusCode::OK, core.upstreams.keep(payload)?),
         Outcome::Failed(error) => failed(error),
         Outcome::Throttled => throttled(),
     })
+}
+
+/// Awaits an invocation for at most `total`, and only for `wait_max` if it has no process by then.
+async fn within<T>(
+    invocation: impl Future<Output = T>,
+    total: Duration,
+    wait: &ProcessWait,
+    wait_max: Duration,
+) -> Option<T> {
+    let mut invocation = pin!(invocation);
+    if let Ok(output) = timeout(wait_max, &mut invocation).await {
+        return Some(output);
+    }
+    if wait.is_waiting() { None } else { timeout(total.saturating_sub(wait_max), invocation).await.ok() }
 }
 
 /// Queues an asynchronous invocation. Returns a 202 response if it was queued, and an error response otherwise.
@@ -121,13 +147,14 @@ async fn enqueue(core: &Core, teams: &Teams, function: &Arc<LocalFunction>, even
         warn_disabled(function);
         return unavailable(NO_FUNCTIONS);
     };
+    let qualifier = event.qualifier.clone();
     match functions.enqueue_for_owner(teams, function, event).await {
         Ok(()) => answer(StatusCode::ACCEPTED, Bytes::new()),
-        Err(NotQueued::Full) => rejection::response(
-            StatusCode::TOO_MANY_REQUESTS,
-            THROTTLED,
-            "the queue of asynchronous function invocations is full",
-        ),
+        Err(NotQueued::Full) => {
+            functions.count_throttle(teams, function, &LocalEvent { qualifier, ..LocalEvent::default() });
+            let message = "the queue of asynchronous function invocations is full";
+            rejection::response(StatusCode::TOO_MANY_REQUESTS, THROTTLED, message)
+        }
         Err(NotQueued::Closed) => unavailable("this data node does not accept asynchronous function invocations"),
     }
 }
@@ -150,14 +177,16 @@ fn throttled() -> BackendResponse {
     rejection::response(StatusCode::TOO_MANY_REQUESTS, THROTTLED, "Rate Exceeded.")
 }
 
-/// Decodes a Base64 client context into a header value for the Lambda Runtime API: single-line ASCII JSON.
-fn client_context(encoded: &str) -> Option<HeaderValue> {
-    let context: serde_json::Value = sluice_model::lossy_json::from_slice(&STANDARD.decode(encoded).ok()?).ok()?;
-    let escape = |unit: u16| match u8::try_from(unit) {
-        Ok(byte @ b' '..=b'~') => char::from(byte).to_string(),
-        _ => format!("\\u{unit:04x}"),
-    };
-    HeaderValue::try_from(context.to_string().encode_utf16().map(escape).collect::<String>()).ok()
+impl LocalEvent {
+    /// Decodes a Base64 client context into a header value for the Lambda Runtime API: single-line ASCII JSON.
+    pub fn decode_client_context(encoded: &str) -> Option<HeaderValue> {
+        let context: serde_json::Value = sluice_model::lossy_json::from_slice(&STANDARD.decode(encoded).ok()?).ok()?;
+        let escape = |unit: u16| match u8::try_from(unit) {
+            Ok(byte @ b' '..=b'~') => char::from(byte).to_string(),
+            _ => format!("\\u{unit:04x}"),
+        };
+        HeaderValue::try_from(context.to_string().encode_utf16().map(escape).collect::<String>()).ok()
+    }
 }
 
 fn answer(status: StatusCode, payload: Bytes) -> BackendResponse {

@@ -158,7 +158,7 @@ impl Files {
             frame.number = self.next_frame;
             self.next_frame += 1;
         }
-        if !matches!(&kind, Kind::Frame(frame) if frame.series.is_empty()) {
+        if !matches!(&kind, Kind::Frame(frame) if frame.series.is_empty() && frame.function_series.is_empty()) {
             self.last_active = self.next;
         }
         let record = Record { sequence: self.next, kind: Some(kind) };

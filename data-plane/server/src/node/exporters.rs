@@ -2,6 +2,7 @@
 
 use std::{io, sync::Arc};
 
+use sluice_function::FunctionMetrics;
 use sluice_pipeline::{EventSink, LineSink, SpanSink};
 use sluice_report::Reporter;
 use sluice_telemetry::Metrics;
@@ -64,6 +65,11 @@ impl Exporters {
         if let Some(otlp) = &self.otlp {
             otlp.report(page);
         }
+    }
+
+    /// Reports the series of `metrics` to the cluster. Returns false if the node reports nothing.
+    pub(crate) fn report_functions(&self, metrics: FunctionMetrics) -> bool {
+        self.reporter.as_ref().map(|reporter| reporter.collect_functions(move || metrics.take_series())).is_some()
     }
 
     /// Flushes all exporters, with a short timeout.

@@ -9,15 +9,20 @@ use std::{
 };
 
 use nix::unistd::{User, geteuid};
-use sluice_function::{CredentialAccess, FunctionSettings, FunctionUser, Functions, Host};
+use sluice_function::{
+    AwsServices, ControlClient, CredentialAccess, FunctionSettings, FunctionUser, Functions, Host, LoopbackListener,
+    LoopbackService, OutsideClient, QueuePolling,
+};
 use sluice_pipeline::SnapshotSource;
 use sluice_proto::admin::NodeHealth;
 use sluice_telemetry::Metrics;
+use sluice_websocket::FunctionEndpoint;
 use tokio::sync::watch;
-use tokio_util::sync::CancellationToken;
+use tokio_util::{sync::CancellationToken, task::TaskTracker};
 use tracing::error;
 
 use crate::{
+    cluster::configuration::Configuration,
     error::StartFailure,
     node::confinement,
     settings::{Options, Settings},
@@ -57,15 +62,46 @@ pub(crate) fn of(
     Ok(Some((functions, host)))
 }
 
-/// Gives functions their roles' keys. Code can copy a key, so only a development node also uses unmarked credentials.
+/// Code can copy a key, so only a development node also uses unmarked credentials.
+fn credential_access(settings: &Settings) -> CredentialAccess {
+    if settings.development { CredentialAccess::All } else { CredentialAccess::Marked }
+}
+
+/// Starts the loopback endpoint through which functions reach the cluster, if the node runs functions.
+///
+/// # Errors
+/// The endpoint's port cannot be bound.
+pub(crate) fn with_loopback(
+    local: Option<(Functions, Host)>,
+    settings: &Settings,
+    configuration: &Configuration,
+    shared: &Shared,
+    (tasks, stop): (&TaskTracker, &CancellationToken),
+) -> Result<Option<Host>, StartFailure> {
+    let Some((functions, host)) = local else { return Ok(None) };
+    let listener = LoopbackListener::bind(configuration.source()).map_err(StartFailure::Core)?;
+    let configured = settings.follow.iter().chain(&settings.join).cloned().collect();
+    let control = ControlClient::new(configuration.control_nodes(), configured);
+    let outside = OutsideClient::new(shared.tls.http_client(), shared.signer.clone(), credential_access(settings));
+    let connections = FunctionEndpoint::new(Arc::clone(&shared.web_sockets), listener.endpoint());
+    let services: [Arc<dyn LoopbackService>; 2] =
+        [Arc::new(AwsServices::new(&functions, host.logs(), control, outside)), connections.clone()];
+    let host = host.with_environment(connections).with_loopback(listener.endpoint());
+    tasks.spawn(listener.serve(services.into(), stop.clone()));
+    Ok(Some(host))
+}
+
+/// Gives functions their roles' keys, and polls their queues with them.
 pub(crate) fn with_role_keys(
     host: Host,
     settings: &Settings,
-    source: Arc<dyn SnapshotSource>,
+    configuration: &Configuration,
     shared: &Shared,
+    metrics: &Metrics,
 ) -> Host {
-    let access = if settings.development { CredentialAccess::All } else { CredentialAccess::Marked };
-    host.with_role_keys(source, shared.signer.clone(), access)
+    let access = credential_access(settings);
+    let polling = QueuePolling::new(shared.tls.http_client(), shared.signer.clone(), configuration.leader(), metrics);
+    host.with_role_keys(configuration.source(), shared.signer.clone(), access).with_queue_polling(polling)
 }
 
 /// Runs the function host on a single-threaded runtime until `stop` is cancelled.

@@ -60,7 +60,8 @@ pub(crate) async fn run(
     let invocations = Arc::new(Semaphore::new(INVOCATIONS_MAX));
     while let Some(Some(testing)) = stop.run_until_cancelled(tests.recv()).await {
         if !testing.test.logs_of.is_empty() {
-            let log_events = logs.of(&testing.test.logs_of);
+            let read = if testing.test.include_platform_events { Logs::with_platform_events } else { Logs::of };
+            let log_events = read(&logs, &testing.test.logs_of);
             testing.tell(Tested { log_events, ..Tested::default() }).await;
             continue;
         }
@@ -118,7 +119,8 @@ fn tested(shared: &Shared, logs: &Logs, test: Test) -> Tested {
         Ok(reply) => {
             let request_id = reply.headers.iter().find(|header| include_log && header.name == "x-amzn-requestid");
             let log_events = request_id.map(|header| logs.of_request(&header.value)).unwrap_or_default();
-            Tested { reply: Some(reply), log_events, ..Tested::default() }
+            let log_tail = request_id.and_then(|header| logs.tail(&header.value));
+            Tested { reply: Some(reply), log_events, log_tail, ..Tested::default() }
         }
         Err(diagnostics) => refused(diagnostics),
     }

@@ -1,15 +1,13 @@
-//! Starts the host of WebSocket connections and the `@connections` endpoint of local functions.
+//! Creates the host of WebSocket connections.
 
 use std::sync::Arc;
 
-use sluice_function::Host;
 use sluice_peer::Peers;
 use sluice_pipeline::SnapshotSource;
 use sluice_telemetry::Metrics;
-use sluice_websocket::{FunctionEndpoint, LoopbackAccess, WebSockets};
-use tokio_util::{sync::CancellationToken, task::TaskTracker};
+use sluice_websocket::{LoopbackAccess, WebSockets};
 
-use crate::{error::StartFailure, settings::Settings};
+use crate::settings::Settings;
 
 /// The file in the data directory that lists the cluster's data nodes.
 const DIRECTORY_FILE: &str = "data-nodes";
@@ -27,25 +25,4 @@ pub(crate) fn host(
     }
     let loopback = if settings.development { LoopbackAccess::Trusted } else { LoopbackAccess::Signed };
     Arc::new(WebSockets::new(source, router, loopback, metrics))
-}
-
-/// Starts the WebSocket background tasks. Returns the function runtime, configured with a loopback `@connections` endpoint that functions
-/// can call.
-///
-/// # Errors
-/// The endpoint's loopback port cannot be bound.
-pub(crate) fn start(
-    web_sockets: &Arc<WebSockets>,
-    functions: Option<Host>,
-    tasks: &TaskTracker,
-    stop: &CancellationToken,
-) -> Result<Option<Host>, StartFailure> {
-    let with_endpoint = |functions: Host| {
-        let (endpoint, serving) = FunctionEndpoint::bind(Arc::clone(web_sockets), stop.clone())?;
-        tasks.spawn(serving);
-        Ok(functions.with_environment(endpoint))
-    };
-    let functions = functions.map(with_endpoint).transpose().map_err(StartFailure::Core)?;
-    tasks.spawn(Arc::clone(web_sockets).watch_stages(stop.clone()));
-    Ok(functions)
 }

@@ -4,6 +4,7 @@
 
 use std::{collections::BTreeMap, fmt::Write as _, sync::Arc};
 
+use sluice_function::FunctionTotals;
 use sluice_integrate::FaultKind;
 use sluice_pipeline::ProtectionGauges;
 use sluice_pipeline::tally::{
@@ -76,6 +77,25 @@ pub(crate) fn render(cores: &[Arc<CoreCounters>], standing: &NodeGauges) -> Stri
     page.single(&metric::HELD_BODY_BYTES, "gauge", standing.held_body_bytes);
     page.single(&metric::CACHE_ENTRIES, "gauge", standing.cache_entries as u64);
     page.single(&metric::CACHE_BYTES, "gauge", standing.cache_bytes);
+    page.0
+}
+
+/// Renders the metrics of functions in Prometheus text format.
+pub(crate) fn render_functions(functions: &BTreeMap<Box<str>, FunctionTotals>) -> String {
+    let mut page = Page(String::new());
+    let labels = |name: &str| format!("{}=\"{}\"", metric::FUNCTION, Escaped(name));
+    let rows: Vec<_> = functions.iter().map(|(name, totals)| (labels(name), totals)).collect();
+    let mut family = |metric: &Metric, kind: &str, value: fn(&FunctionTotals) -> u64| {
+        page.head(metric, kind);
+        for (labels, totals) in &rows {
+            page.line(format_args!("{}{{{labels}}} {}", metric.name, value(totals)));
+        }
+    };
+    family(&metric::FUNCTION_INVOCATIONS, "counter", |totals| totals.invocations);
+    family(&metric::FUNCTION_ERRORS, "counter", |totals| totals.errors);
+    family(&metric::FUNCTION_THROTTLES, "counter", |totals| totals.throttles);
+    family(&metric::FUNCTION_CONCURRENT_EXECUTIONS, "gauge", |totals| totals.running);
+    page.histogram(&metric::FUNCTION_DURATION_SECONDS, &rows, |totals| &totals.duration);
     page.0
 }
 
@@ -218,7 +238,7 @@ impl Page {
         }
     }
 
-    fn histogram(&mut self, metric: &Metric, rows: &[(String, &Summary)], times: fn(&Summary) -> &LatencySummary) {
+    fn histogram<T>(&mut self, metric: &Metric, rows: &[(String, &T)], times: fn(&T) -> &LatencySummary) {
         let name = metric.name;
         self.head(metric, "histogram");
         for (labels, summary) in rows {

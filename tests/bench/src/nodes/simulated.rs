@@ -216,7 +216,7 @@ async fn report_metrics(control: ControlNodes, shared: Arc<Shared>, first: usize
             ticks.tick().await;
             number += 1;
             let second = SystemTime::now().duration_since(UNIX_EPOCH).unwrap_or_default().as_secs();
-            let frame = Frame { second, number, series: Vec::new(), figures: Some(Figures::default()) };
+            let frame = Frame { second, number, figures: Some(Figures::default()), ..Frame::default() };
             records.push(Record { sequence: number, kind: Some(record::Kind::Frame(frame)) });
             // The header and the number of frames are those of `sluice-report`.
             if defers_idle && records.len() < 3 && shared.traffic.borrow().is_none() {

@@ -5,7 +5,7 @@ use std::{collections::BTreeMap, sync::Arc};
 use prost::Message as _;
 use sluice_model::{
     AwsAccount, Digest,
-    function::{LATEST, at_version, has_qualifiers, latest_version},
+    function::{LATEST, at_version, has_qualifiers, latest_version, qualifier_settings::provisioned_processes},
 };
 use sluice_proto::model::{Function, FunctionVersion, LambdaSettings};
 
@@ -14,7 +14,8 @@ use sluice_proto::model::{Function, FunctionVersion, LambdaSettings};
 pub struct LocalFunction {
     /// A digest of all settings that affect this version's processes.
     pub digest: Digest,
-    /// The configuration with which this version's processes run. Environment variables are decrypted.
+    /// The configuration with which this version's processes run. Environment variables are decrypted. `$LATEST` has the
+    /// asynchronous invocation settings of all qualifiers.
     pub document: Function,
     /// The account ID and region that its processes see.
     pub account: AwsAccount,
@@ -57,14 +58,17 @@ impl LocalFunction {
         });
         let lambda_settings = lambda_settings.filter(|settings| *settings != LambdaSettings::default());
         let version = FunctionVersion { description: None, last_modified: None, lambda_settings, ..version };
-        let provisioned_concurrent_executions = function.provisioned_concurrent_executions.filter(|_| number == LATEST);
         // `$LATEST` is no number.
         let is_covered = |first: &i32| number.parse().ok().is_none_or(|number: i32| number >= *first);
         let read_only_from_version = function.read_only_from_version.filter(is_covered);
-        let document =
-            Function { read_only_from_version, provisioned_concurrent_executions, ..at_version(function, version) };
+        let mut document = Function { read_only_from_version, ..at_version(function, version) };
         let names = [account.id(), account.region(), number].join(" ");
         let digest = Digest::of(&[&document.encode_to_vec()[..], names.as_bytes()].concat());
+        // These settings affect no process, so they are not in the digest.
+        document.provisioned_concurrent_executions = provisioned_processes(function).get(number).copied();
+        if number == LATEST {
+            document.event_invoke_configs.clone_from(&function.event_invoke_configs);
+        }
         Self { digest, document, account, version: number.into() }
     }
 }

@@ -6,12 +6,18 @@ use std::collections::BTreeMap;
 
 use sluice_proto::model::Alarm;
 
-use super::{dimensions_of, metric::WAF_METRICS, metric_names, percentile};
+use super::{
+    dimensions_of, is_function_metric,
+    metric::{WAF_METRICS, is_time_metric, missing_function_dimension},
+    metric_names, percentile,
+};
 
-/// The namespace of all metrics except those of web ACLs.
+/// The namespace of all metrics except those of web ACLs and functions.
 pub const NAMESPACE: &str = "AWS/ApiGateway";
 /// The namespace of the metrics of web ACLs.
 pub const WAF_NAMESPACE: &str = "AWS/WAFV2";
+/// The namespace of the metrics of functions.
+pub const LAMBDA_NAMESPACE: &str = "AWS/Lambda";
 /// The CloudWatch dimension that selects REST APIs by name.
 pub const API_NAME: &str = "ApiName";
 
@@ -34,9 +40,9 @@ impl MetricSelector<'_> {
     /// Explains why Sluice can never have data for this selector. Returns `None` if it can.
     pub fn unavailable_reason(&self) -> Option<String> {
         let Self { namespace, metric_name, dimensions, unit, extended_statistic } = *self;
-        if ![NAMESPACE, WAF_NAMESPACE].contains(&namespace) {
+        if ![NAMESPACE, LAMBDA_NAMESPACE, WAF_NAMESPACE].contains(&namespace) {
             return Some(format!(
-                "Sluice has metrics only in the namespaces {NAMESPACE} and {WAF_NAMESPACE}, not in {namespace}"
+                "Sluice has metrics only in the namespaces {NAMESPACE}, {LAMBDA_NAMESPACE} and {WAF_NAMESPACE}, not in {namespace}"
             ));
         }
         if !metric_names().contains(&rest_metric_name(metric_name)) || namespace != namespace_of(metric_name) {
@@ -49,7 +55,11 @@ impl MetricSelector<'_> {
         }
         let count = |names: &[&str]| names.iter().filter(|name| dimensions.contains_key(**name)).count();
         let apis = count(&[API_NAME, "ApiId"]);
-        if apis > 1 || (apis == 0 && count(&["Stage", "Resource", "Method", "Route", "Canary"]) > 0) {
+        if is_function_metric(metric_name) {
+            if let Some([missing, given]) = missing_function_dimension(dimensions) {
+                return Some(format!("the dimension {given} also requires {missing}"));
+            }
+        } else if apis > 1 || (apis == 0 && count(&["Stage", "Resource", "Method", "Route", "Canary"]) > 0) {
             return Some("the dimensions must identify the API by either ApiName or ApiId".to_owned());
         }
         if let Some(value) = dimensions.get("Canary").filter(|value| !["true", "false"].contains(&value.as_str())) {
@@ -59,7 +69,7 @@ impl MetricSelector<'_> {
             return Some(format!("the unit of the metric {metric_name} is {}, not {unit}", unit_of(metric_name)));
         }
         let statistic = extended_statistic?;
-        (percentile(statistic).is_none() || !metric_name.ends_with("Latency")).then(|| {
+        (percentile(statistic).is_none() || !is_time_metric(metric_name)).then(|| {
             format!("Sluice does not compute {statistic} for {metric_name}; the only extended statistics are latency percentiles")
         })
     }
@@ -88,13 +98,27 @@ pub fn rest_metric_name(metric_name: &str) -> &str {
 
 /// Returns the CloudWatch namespace of one of Sluice's metrics.
 pub fn namespace_of(metric_name: &str) -> &'static str {
-    if WAF_METRICS.contains(&metric_name) { WAF_NAMESPACE } else { NAMESPACE }
+    match metric_name {
+        name if WAF_METRICS.contains(&name) => WAF_NAMESPACE,
+        name if is_function_metric(name) => LAMBDA_NAMESPACE,
+        _ => NAMESPACE,
+    }
+}
+
+/// Returns the namespace that an alarm specifies, or else that of its metric.
+pub fn alarm_namespace(alarm: &Alarm) -> &str {
+    alarm.namespace.as_deref().unwrap_or_else(|| namespace_of(&alarm.metric_name))
+}
+
+/// Returns whether an alarm watches the metrics of functions.
+pub fn watches_functions(alarm: &Alarm) -> bool {
+    is_function_metric(&alarm.metric_name) && alarm_namespace(alarm) == LAMBDA_NAMESPACE
 }
 
 /// Returns the CloudWatch unit of one of Sluice's metrics.
 pub fn unit_of(metric_name: &str) -> &'static str {
     match metric_name {
-        "Latency" | "IntegrationLatency" => "Milliseconds",
+        name if is_time_metric(name) => "Milliseconds",
         "Rate" => "Count/Second",
         "HealthyPercent" | "node.cpuPercent" => "Percent",
         "node.residentMiB" => "Megabytes",

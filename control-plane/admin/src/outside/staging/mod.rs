@@ -19,6 +19,7 @@ use sluice_plan::{StateView, error::AdminError};
 pub use self::resources::StagingChange;
 pub(super) use self::resources::apply;
 use self::store::Bucket;
+pub(crate) use self::{owner::parameter_stacks, resources::parameter_value};
 use super::{client::OutsideBody, gate::NodeGate};
 use crate::{access::call::Call, node::replica::Replica};
 

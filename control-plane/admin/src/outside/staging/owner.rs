@@ -1,5 +1,7 @@
 //! The owners of staging buckets and parameters. The name of each row records its stack, or that all teams share it.
 
+use std::collections::BTreeSet;
+
 use sluice_plan::StateView;
 use sluice_proto::raft::Table;
 
@@ -31,6 +33,13 @@ pub(super) fn may_manage(view: &StateView, call: &Call, row_name: &str) -> bool 
 }
 
 /// A stored parameter hides the outside one of its name, so a team's parameter is hidden even from callers without a team.
-pub(super) fn may_read_parameter(view: &StateView, call: &Call, row_name: &str) -> bool {
-    row_name == SHARED || team(view, row_name).as_deref() == call.team()
+pub(super) fn may_read_parameter(view: &StateView, reader: Option<&str>, row_name: &str) -> bool {
+    row_name == SHARED || team(view, row_name).as_deref() == reader
+}
+
+/// Returns the keys of the stacks that have parameters, except bootstrap stacks.
+pub(crate) fn parameter_stacks(view: &StateView) -> Vec<String> {
+    let rows = view.list::<&str>(Table::StagingParameter, &[], None, usize::MAX - 1).items;
+    let stacks: BTreeSet<_> = rows.iter().filter_map(|(_, row)| Some(row.name.split_once(' ')?.0)).collect();
+    stacks.into_iter().map(str::to_owned).collect()
 }

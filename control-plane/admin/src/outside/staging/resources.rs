@@ -161,10 +161,15 @@ pub(super) fn bucket(view: &StateView, call: &Call, name: &str) -> Option<Stagin
     (is_shared || owner::may_manage(view, call, &stored.name)).then_some(StagingTarget::Bucket { region, is_shared })
 }
 
-/// Returns the sealed value of a parameter that the caller may read.
-fn parameter(view: &StateView, call: &Call, name: &str) -> Option<bytes::Bytes> {
+/// Returns the sealed value of a parameter that the members of `team` may read.
+fn parameter(view: &StateView, team: Option<&str>, name: &str) -> Option<bytes::Bytes> {
     let stored = view.get(Table::StagingParameter, &[parameter_id(name)])?;
-    owner::may_read_parameter(view, call, &stored.name).then_some(stored.bytes)
+    owner::may_read_parameter(view, team, &stored.name).then_some(stored.bytes)
+}
+
+/// Returns the value of a parameter that the members of `team` may read.
+pub(crate) fn parameter_value(view: &StateView, team: Option<&str>, key: &CredentialKey, name: &str) -> Option<String> {
+    Some(String::from_utf8_lossy(&key.open_stack_data(&parameter(view, team, name)?)?).into_owned())
 }
 
 fn parameter_id(name: &str) -> String {
@@ -179,14 +184,13 @@ pub(super) fn requested_parameter(view: &StateView, call: &Call, body: &[u8]) ->
         name: String,
     }
     let Input { name } = serde_json::from_slice(body).ok()?;
-    (name.starts_with(CDK_PARAMETERS) || parameter(view, call, &name).is_some()).then_some(name)
+    (name.starts_with(CDK_PARAMETERS) || parameter(view, call.team(), &name).is_some()).then_some(name)
 }
 
 pub(super) fn get_parameter(view: &StateView, call: &Call, key: &CredentialKey, name: &str) -> Response<ByteStream> {
-    let (status, output) = match parameter(view, call, name).and_then(|sealed| key.open_stack_data(&sealed)) {
+    let (status, output) = match parameter_value(view, call.team(), key, name) {
         Some(value) => {
-            let parameter =
-                json!({"Name": name, "Type": "String", "Value": String::from_utf8_lossy(&value), "DataType": "text"});
+            let parameter = json!({"Name": name, "Type": "String", "Value": value, "DataType": "text"});
             (StatusCode::OK, json!({"Parameter": parameter}))
         }
         None => {

@@ -4,18 +4,18 @@
 
 use sluice_plan::StateView;
 use sluice_proto::{
-    admin::{NodeLine, WaitReply},
+    admin::{NodeHealth, NodeLine, Provisioning, WaitReply},
     raft::Table,
 };
 
 const REDACTED: &str = "the node has a fault; ask an admin to run `sluice cluster problems`";
 
-/// The sorted IDs of a team's APIs.
-pub(super) struct TeamApis(Vec<String>);
+/// The sorted IDs of a team's APIs, and the names of its functions.
+pub(super) struct TeamApis(Vec<String>, Vec<String>);
 
 impl TeamApis {
     pub(super) fn new(view: &StateView, team: &str) -> Self {
-        Self(view.ids_of_team(team, Table::RestApi))
+        Self(view.ids_of_team(team, Table::RestApi), view.ids_of_team(team, Table::Function))
     }
 
     fn contains(&self, api_id: &str) -> bool {
@@ -48,7 +48,13 @@ impl TeamApis {
     pub(super) fn filter_node(&self, node: &mut NodeLine) {
         node.broken_apis.retain(|id| self.contains(id));
         node.broken.retain(|broken| self.contains(&broken.api_id));
-        node.health = None;
+        let mut provisioning = node.health.take().unwrap_or_default().provisioning;
+        // The unnamed entries show whether the node's list is full.
+        provisioning
+            .iter_mut()
+            .filter(|one| !self.1.contains(&one.function_name))
+            .for_each(|one| *one = Provisioning::default());
+        node.health = (!provisioning.is_empty()).then(|| NodeHealth { provisioning, ..NodeHealth::default() });
         if !node.not_compiled.is_empty() {
             node.not_compiled = vec![REDACTED.to_owned()];
         }
@@ -57,21 +63,25 @@ impl TeamApis {
 
 #[cfg(test)]
 mod tests {
-    use sluice_proto::admin::{BrokenOnNode, NodeHealth, NodeServing};
+    use sluice_proto::admin::{BrokenOnNode, NodeServing};
 
     use super::*;
 
     #[test]
     fn node_status_names_only_the_teams_apis() {
-        let apis = TeamApis(vec!["mine".into()]);
+        let apis = TeamApis(vec!["mine".into()], vec!["own".into()]);
+        let provisioning = ["own", "foreign"]
+            .map(|name| Provisioning { function_name: name.into(), ..Provisioning::default() })
+            .into();
         let mut node = NodeLine {
             broken_apis: vec!["mine".into(), "foreign".into()],
             broken: vec![BrokenOnNode { api_id: "foreign".into(), diagnostics: Vec::new() }],
             not_compiled: vec!["foreign".into()],
-            health: Some(NodeHealth { domain_error: "foreign".into(), ..NodeHealth::default() }),
+            health: Some(NodeHealth { domain_error: "foreign".into(), provisioning, ..NodeHealth::default() }),
             ..NodeLine::default()
         };
         apis.filter_node(&mut node);
+        assert_eq!(node.health.as_ref().unwrap().provisioning[0].function_name, "own");
         assert!(node.broken_apis == ["mine"] && !format!("{node:?}").contains("foreign"), "{node:?}");
 
         let diagnostics = vec!["api foreign: a".into(), "api mine: b".into(), "foreign".into()];

@@ -1,10 +1,11 @@
-//! The `Grants` service: the rights of access keys to use the AWS management API.
+//! The `Grants` service: the rights of access keys and of functions' roles to use the AWS management API.
 
 use prost::Message as _;
 use sluice_identity::OperatorRole;
+use sluice_model::level;
 use sluice_plan::{
     StateView,
-    command::uploads::Uploads,
+    command::{level::level_fits, uploads::Uploads},
     document::{ids::Ids, read, resource_kind::row},
     error::{AdminError, Reason},
     planner::{ACCESS_KEY, DryRun, Planner, put_row, removal},
@@ -15,7 +16,7 @@ use sluice_proto::{
         DeleteGrantReply, DeleteGrantRequest, GrantLine, ListGrantsReply, ListGrantsRequest, PutGrantReply,
         PutGrantRequest, put_grant_request::Key,
     },
-    model::{IamAccessKey, IamUser, Kind, document},
+    model::{IamAccessKey, IamRole, IamUser, Kind, document},
     raft::{ManagementGrant, PutRow, RowChange, RowRef, Stamp, Table},
 };
 use sluice_rpc::admin::grants_server;
@@ -90,7 +91,16 @@ async fn put<R: Replica>(admin: &Admin<R>, call: &Call, message: PutGrantRequest
         Some(Key::AccessKeyId(id)) => (id, None),
         Some(Key::UserName(user)) => for_user(user, None),
         Some(Key::ManagementOnlyUserName(user)) => for_user(user, Some(true)),
-        None => return Err(AdminError::invalid("accessKeyId", "specify an access key or a user", "")),
+        Some(Key::FunctionRole(name)) => {
+            let (id, team) = (grants::roles::grant_id(&name), message.team);
+            let plan = move |view: View<R::Tables>, stamp: &Stamp, _| {
+                let rows = vec![role_grant_row(&view, &name, role, &team, stamp)?];
+                Ok(Intent { uploads: Uploads::default(), rows, told: () })
+            };
+            commit(&admin.replica, call, request, HOW, plan, &|_, _| {}).await?;
+            return reply(admin, call, &id, String::new()).await;
+        }
+        None => return Err(AdminError::invalid("accessKeyId", "specify an access key, a user or a role", "")),
     };
     let plan = {
         let team = message.team;
@@ -116,8 +126,17 @@ async fn put<R: Replica>(admin: &Admin<R>, call: &Call, message: PutGrantRequest
         Done::Committed(secret, _) | Done::Nothing(secret) => secret,
         Done::Replayed(_) => String::new(),
     };
+    reply(admin, call, &id, secret_access_key).await
+}
+
+async fn reply<R: Replica>(
+    admin: &Admin<R>,
+    call: &Call,
+    id: &str,
+    secret_access_key: String,
+) -> Result<PutGrantReply, AdminError> {
     let view = fresh_view(&admin.replica, call, false).await?;
-    let grant = grants::find(&view, &id).ok_or_else(|| no_grant(&id))?;
+    let grant = grants::find(&view, id).ok_or_else(|| no_grant(id))?;
     Ok(PutGrantReply { grant: Some(line(&view, grant)), secret_access_key })
 }
 
@@ -166,10 +185,7 @@ fn grant_row(
     team: &str,
     stamp: &Stamp,
 ) -> Result<RowChange, AdminError> {
-    if grants::find(view, &key.access_key_id).is_none() && grants::all(view).len() >= GRANTS_MAX {
-        let message = format!("the cluster has the maximum of {GRANTS_MAX} management grants; revoke one first");
-        return Err(AdminError::new(Reason::Capacity, message));
-    }
+    check_capacity(view, &key.access_key_id)?;
     let grant = ManagementGrant {
         access_key_id: key.access_key_id.clone(),
         role: role.as_str().to_owned(),
@@ -179,6 +195,7 @@ fn grant_row(
         created_by: stamp.actor.clone(),
         sealed_secret,
         team: team.to_owned(),
+        function_role: String::new(),
     };
     let (user, owner) = (&key.user_name, view.owner(Table::IamUser, &key.user_name));
     if !grant_fits(&grant, &owner) {
@@ -203,6 +220,59 @@ fn grant_row(
     }))
 }
 
+/// Returns the grant for the functions of the IAM role `name`. `team` is empty, or must own the role.
+fn role_grant_row(
+    view: &StateView,
+    name: &str,
+    role: OperatorRole,
+    team: &str,
+    stamp: &Stamp,
+) -> Result<RowChange, AdminError> {
+    level_fits(level::FOURTH, view)?;
+    let found = read::by_id::<IamRole>(view, name);
+    let found = found
+        .ok_or_else(|| AdminError::not_found(format!("role {name} does not exist")).about(Kind::IamRole, &[name]))?;
+    if role == OperatorRole::Admin {
+        let message = "functions cannot be admins, because every data node can act as their role";
+        return Err(AdminError::invalid("role", message, "use the role viewer or deployer"));
+    }
+    let owner = view.owner(Table::IamRole, name);
+    if !team.is_empty() && owner.team() != Some(team) {
+        let message = format!("role {name} belongs to {owner}, and its grant is limited to the same owner");
+        return Err(AdminError::invalid(
+            "team",
+            message,
+            "omit --team, or move the role and its functions with `sluice team assign`",
+        ));
+    }
+    let id = grants::roles::grant_id(name);
+    check_capacity(view, &id)?;
+    let grant = ManagementGrant {
+        access_key_id: id.clone(),
+        role: role.as_str().to_owned(),
+        key_fingerprint: found.role_id.unwrap_or_default().into(),
+        created_ms: stamp.time_ms,
+        created_by: stamp.actor.clone(),
+        function_role: name.to_owned(),
+        team: owner.team().unwrap_or_default().to_owned(),
+        ..ManagementGrant::default()
+    };
+    Ok(put_row(PutRow {
+        row: Some(row(Table::ManagementGrant, vec![id])),
+        document: grant.encode_to_vec().into(),
+        name: format!("{role}, for {owner}"),
+        ..PutRow::default()
+    }))
+}
+
+fn check_capacity(view: &StateView, id: &str) -> Result<(), AdminError> {
+    if grants::find(view, id).is_none() && grants::all(view).len() >= GRANTS_MAX {
+        let message = format!("the cluster has the maximum of {GRANTS_MAX} management grants; revoke one first");
+        return Err(AdminError::new(Reason::Capacity, message));
+    }
+    Ok(())
+}
+
 /// Returns no-op writes of an access key, its user and the user's policies. These raise the row versions, forcing concurrent changes to be
 /// planned and authorized again.
 fn rewrite_identity(view: &StateView, key: &IamAccessKey) -> Vec<RowChange> {
@@ -225,10 +295,11 @@ fn line(view: &StateView, grant: ManagementGrant) -> GrantLine {
     let status = match key.filter(|key| grants::fingerprint(view, key) == grant.key_fingerprint) {
         Some(key) if grants::is_active(&key) => "active",
         Some(_) => "inactive",
+        None if !grant.function_role.is_empty() && grants::roles::is_current(view, &grant) => "active",
         None => "void",
     };
     let management_only = !grant.sealed_secret.is_empty();
-    let ManagementGrant { access_key_id, role, user_name, created_ms, created_by, team, .. } = grant;
+    let ManagementGrant { access_key_id, role, user_name, created_ms, created_by, team, function_role, .. } = grant;
     GrantLine {
         access_key_id,
         user_name,
@@ -238,6 +309,7 @@ fn line(view: &StateView, grant: ManagementGrant) -> GrantLine {
         created_by,
         management_only,
         team,
+        function_role,
     }
 }
 

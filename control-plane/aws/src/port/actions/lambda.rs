@@ -10,7 +10,7 @@ use super::ActionSource;
 use crate::error::AwsError;
 
 /// The operations whose resource is a version or alias if the request has a qualifier.
-const QUALIFIED_OPERATIONS: [&str; 7] = [
+const QUALIFIED_OPERATIONS: [&str; 14] = [
     "Invoke",
     "GetFunction",
     "GetFunctionConfiguration",
@@ -18,6 +18,13 @@ const QUALIFIED_OPERATIONS: [&str; 7] = [
     "GetPolicy",
     "AddPermission",
     "RemovePermission",
+    "PutFunctionEventInvokeConfig",
+    "UpdateFunctionEventInvokeConfig",
+    "GetFunctionEventInvokeConfig",
+    "DeleteFunctionEventInvokeConfig",
+    "PutProvisionedConcurrencyConfig",
+    "GetProvisionedConcurrencyConfig",
+    "DeleteProvisionedConcurrencyConfig",
 ];
 
 #[derive(Default, Deserialize)]

@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 
 use serde::Deserialize;
 use serde_json::{Value, json};
-use sluice_model::{AwsAccount, check::alarm::cloudwatch::NAMESPACE, part::key_is_valid};
+use sluice_model::{AwsAccount, check::alarm::cloudwatch::alarm_namespace, part::key_is_valid};
 use sluice_proto::{
     admin::{AlarmHistoryLine, AlarmLine, DescribeAlarmHistoryRequest, DescribeAlarmsRequest},
     model::Alarm,
@@ -63,10 +63,6 @@ async fn alarms(admin: &AdminClient, names: &[String], types: &[String]) -> Resu
     }
 }
 
-fn namespace_of(alarm: &Alarm) -> &str {
-    alarm.namespace.as_deref().unwrap_or(NAMESPACE)
-}
-
 fn render(account: &AwsAccount, alarm: &Alarm, state: &AlarmLine) -> Value {
     let name = aws_name(&alarm.alarm_name);
     let mut dimensions: Vec<_> =
@@ -91,7 +87,7 @@ fn render(account: &AwsAccount, alarm: &Alarm, state: &AlarmLine) -> Value {
         "StateUpdatedTimestamp": changed,
         "StateTransitionedTimestamp": changed,
         "MetricName": alarm.metric_name,
-        "Namespace": namespace_of(alarm),
+        "Namespace": alarm_namespace(alarm),
         "Statistic": alarm.statistic,
         "ExtendedStatistic": alarm.extended_statistic,
         "Dimensions": dimensions,
@@ -169,7 +165,7 @@ async fn describe_for_metric(call: Call) -> Result<Value> {
     let mut found = alarms(&call.admin, &[], &[]).await?;
     let allows = |filter: &Option<String>, value: &Option<String>| filter.is_none() || filter == value;
     found.retain(|(alarm, _)| {
-        namespace_of(alarm) == input.namespace
+        alarm_namespace(alarm) == input.namespace
             && alarm.metric_name == input.metric_name
             && alarm.dimensions == dimensions
             && allows(&input.statistic, &alarm.statistic)

@@ -7,7 +7,7 @@ use serde_json::{Value, json};
 use sluice_alarm::fetch_points;
 use sluice_model::{
     check::alarm::{
-        METRICS,
+        FUNCTION_DIMENSIONS, FUNCTION_METRICS, METRICS,
         cloudwatch::{API_NAME, namespace_of},
     },
     protocol::Protocol,
@@ -121,11 +121,29 @@ async fn active_metrics(admin: &AdminClient, span_ms: u64) -> Result<BTreeSet<(&
     Ok(active)
 }
 
+/// Returns the metric names and dimension combinations of the functions that were called in the last `span_ms`.
+async fn function_metrics(admin: &AdminClient, span_ms: u64) -> Result<BTreeSet<(&'static str, Dimensions)>> {
+    let by = By::FunctionVersion.into();
+    let request = GetMetricsRequest { span_ms, by, page_size: Some(PAGE_SIZE_MAX), ..Default::default() };
+    let mut active = BTreeSet::new();
+    for item in fetch_points(request, None, |page| get_metrics(admin, page)).await?.items {
+        // Only an invocation of an alias or version is listed by executed version.
+        let depth = if item.resource == item.function_name { 2 } else { 3 };
+        let values = [item.function_name, item.resource, item.executed_version];
+        let dimensions: Dimensions = FUNCTION_DIMENSIONS.into_iter().zip(values).collect();
+        for count in 0..=depth {
+            active.extend(FUNCTION_METRICS.map(|name| (name, dimensions[..count].to_vec())));
+        }
+    }
+    Ok(active)
+}
+
 async fn list(call: Call) -> Result<Value> {
     let input: ListInput = call.input.members()?;
     check_enum("recentlyActive", input.recently_active.as_deref(), &["PT3H"])?;
     let hours = if input.recently_active.is_some() { 3 } else { 14 * 24 };
-    let active = active_metrics(&call.admin, hours * HOUR_MS).await?;
+    let mut active = active_metrics(&call.admin, hours * HOUR_MS).await?;
+    active.extend(function_metrics(&call.admin, hours * HOUR_MS).await?);
     let matching = active.iter().filter(|(name, dimensions)| input.matches(name, dimensions));
     let by_key = matching.map(|(name, dimensions)| (format!("{dimensions:?}{name}"), (name, dimensions))).collect();
     let (page, next_token) = listing::page(by_key, Order::Ascending, METRICS_PER_PAGE, input.next_token.as_deref())

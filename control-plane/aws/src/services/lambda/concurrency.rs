@@ -1,5 +1,7 @@
 //! A function's reserved concurrency, which limits its processes on each data node.
 
+pub(super) mod provisioned;
+
 use serde::Deserialize;
 use serde_json::{Value, json};
 use sluice_model::limits::FUNCTION_PROCESSES;

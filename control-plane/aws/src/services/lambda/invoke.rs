@@ -1,5 +1,7 @@
 //! `Invoke`: runs a function on a data node.
 
+pub(super) mod event_config;
+
 use std::time::Duration;
 
 use base64::{Engine as _, engine::general_purpose::STANDARD};
@@ -26,6 +28,8 @@ const TIMEOUT: Duration = Duration::from_millis(INTEGRATION_TIMEOUT_MS_MAX as u6
 const EVENT_BYTES_MAX: usize = 1_000_000;
 /// The size of `LogResult`, as on AWS.
 const LOG_TAIL_BYTES: usize = 4 * 1024;
+/// The beginning of a data node's reason for an invocation that got no process.
+const WAIT_TIMEOUT: &str = "the request timed out after waiting";
 const THROTTLED: &str = "TooManyRequestsException";
 
 async fn invoke(call: Call) -> Result<Response<Bytes>> {
@@ -62,7 +66,7 @@ async fn invoke(call: Call) -> Result<Response<Bytes>> {
         other => other,
     })?;
     let reply = reply.into_inner();
-    let log = include_log.then(|| log_tail(&reply));
+    let log = include_log.then(|| STANDARD.encode(reply.log_tail.clone().unwrap_or_else(|| fallback_tail(&reply))));
     Ok(to_response(status, reply, log))
 }
 
@@ -84,8 +88,8 @@ fn to_response(status: StatusCode, reply: InvokeReply, log: Option<String>) -> R
     response
 }
 
-/// Returns the Base64-encoded end of the invocation's output, between Lambda's `START` and `REPORT` lines.
-fn log_tail(InvokeReply { request_id: id, executed_version, log_events, latency_us, .. }: &InvokeReply) -> String {
+/// Builds the log tail if the data node has none: it runs an older release, or the function is remote or another team's.
+fn fallback_tail(InvokeReply { request_id: id, executed_version, log_events, latency_us, .. }: &InvokeReply) -> String {
     let output: String = log_events.iter().flat_map(|event| [event.message.as_str(), "\n"]).collect();
     let duration_ms = *latency_us as f64 / 1_000.0;
     let log = format!(
@@ -93,7 +97,7 @@ fn log_tail(InvokeReply { request_id: id, executed_version, log_events, latency_
          REPORT RequestId: {id}\tDuration: {duration_ms:.2} ms\n"
     );
     let start = (log.len().saturating_sub(LOG_TAIL_BYTES)..).find(|index| log.is_char_boundary(*index));
-    STANDARD.encode(&log[start.unwrap_or(0)..])
+    log[start.unwrap_or(0)..].to_owned()
 }
 
 /// Converts throttling and invalid-content errors to the AWS errors of `Invoke`. Returns `None` for other errors.
@@ -103,6 +107,8 @@ fn rejection(error: &AdminError) -> Option<AwsError> {
     let invalid_content = |message| AwsError::new(StatusCode::BAD_REQUEST, "InvalidRequestContentException", message);
     if code == "busy" || (error.code == Code::Unavailable && error.message.contains(THROTTLED)) {
         Some(AwsError::new(StatusCode::TOO_MANY_REQUESTS, THROTTLED, "Rate Exceeded."))
+    } else if let Some((_, wait)) = error.message.split_once(WAIT_TIMEOUT).filter(|_| error.code == Code::Unavailable) {
+        Some(AwsError::new(StatusCode::TOO_MANY_REQUESTS, THROTTLED, format!("Rate Exceeded: {WAIT_TIMEOUT}{wait}")))
     } else if at == "payload" {
         Some(invalid_content(format!("Could not parse request body into json: {}", diagnostic?.message)))
     } else {

@@ -5,6 +5,9 @@ use std::collections::BTreeMap;
 use serde::Deserialize;
 use serde_json::{Map, Value};
 use sluice_model::limits;
+use sluice_model::log_group::{
+    APPLICATION_LOG_LEVELS, GROUP_NAME_CHARS_MAX, LOG_FORMATS, SYSTEM_LOG_LEVELS, is_group_name,
+};
 use sluice_proto::model::{Environment, Function, FunctionLayer, LambdaSettings};
 
 use super::{
@@ -177,10 +180,17 @@ impl LoggingConfig {
         let [format, group, application, system] =
             [&self.log_format, &self.log_group, &self.application_log_level, &self.system_log_level]
                 .map(|member| non_empty(member.as_ref()));
-        check_enum(format.as_deref(), "loggingConfig.logFormat", &["JSON", "Text"])?;
-        let levels = ["TRACE", "DEBUG", "INFO", "WARN", "ERROR", "FATAL"];
-        check_enum(application.as_deref(), "loggingConfig.applicationLogLevel", &levels)?;
-        check_enum(system.as_deref(), "loggingConfig.systemLogLevel", &["DEBUG", "INFO", "WARN"])?;
+        check_enum(format.as_deref(), "loggingConfig.logFormat", &LOG_FORMATS)?;
+        check_enum(application.as_deref(), "loggingConfig.applicationLogLevel", &APPLICATION_LOG_LEVELS)?;
+        check_enum(system.as_deref(), "loggingConfig.systemLogLevel", &SYSTEM_LOG_LEVELS)?;
+        if let Some(name) = group.as_deref().filter(|name| !is_group_name(name)) {
+            let member = "loggingConfig.logGroup";
+            return Err(if name.len() > GROUP_NAME_CHARS_MAX {
+                validation(name, member, &format!("have length less than or equal to {GROUP_NAME_CHARS_MAX}"))
+            } else {
+                pattern_mismatch(name, member, r"[\.\-_/#A-Za-z0-9]+")
+            });
+        }
         if format.as_deref() != Some("JSON") && (application.is_some() || system.is_some()) {
             return Err(invalid_parameter(
                 "LogLevel is not supported when LogFormat is set to 'Text'. Remove LogLevel from your request or change \

@@ -10,7 +10,7 @@ use super::{
     filter_pattern::FilterPattern,
     groups::{PAGE_SIZE_MAX, group_arn, group_name},
     reader::{self, Event, Position, Query},
-    streams::{Stream, streams_of},
+    streams::{Stream, StreamFilter, streams_of},
 };
 use crate::{
     client::AdminClient,
@@ -46,7 +46,7 @@ struct EventsInput {
 impl EventsInput {
     /// Builds the log query for this request. `end_time` is exclusive, and the sort order in a pagination token overrides the requested
     /// one.
-    fn query(&self, default_order: Order) -> Result<Query, AwsError> {
+    fn query(&self, default_order: Order, streams: StreamFilter) -> Result<Query, AwsError> {
         let token = self.next_token.as_deref().map(|token| parse_token(token).ok_or_else(invalid_token)).transpose()?;
         let requested = self.start_from_head.map(|head| if head { Order::Ascending } else { Order::Descending });
         let pattern = self.filter_pattern.as_deref().filter(|pattern| !pattern.trim().is_empty());
@@ -55,6 +55,7 @@ impl EventsInput {
             range: self.start_time.unwrap_or(0)..self.end_time.unwrap_or(u64::MAX),
             order: token.map(|(order, _)| order).or(requested).unwrap_or(default_order),
             start: token.map(|(_, position)| position),
+            streams,
             pattern: pattern.map(FilterPattern::parse).transpose().map_err(invalid_pattern)?,
             limit: checked_limit(self.limit, EVENTS_MAX)?,
         })
@@ -83,17 +84,15 @@ fn render(event: &Event) -> Value {
 
 async fn filter(call: Call) -> Result<Value> {
     let input: EventsInput = call.input.members()?;
-    let mut query = input.query(Order::Ascending)?;
+    let by_prefix = || StreamFilter::from_prefix(input.log_stream_name_prefix.clone());
+    let selected = input.log_stream_names.clone().map_or_else(by_prefix, StreamFilter::Names);
+    let mut query = input.query(Order::Ascending, selected)?;
     // This operation includes the end time.
     query.range.end = query.range.end.saturating_add(1);
     if input.log_stream_names.is_some() && input.log_stream_name_prefix.is_some() {
         return Err(invalid_parameter("logStreamNames and logStreamNamePrefix are mutually exclusive.").into());
     }
-    let mut streams = streams_of(&call.admin, &group_name(&call)?).await?;
-    streams.retain(|stream| {
-        input.log_stream_names.as_ref().is_none_or(|names| names.contains(&stream.name()))
-            && input.log_stream_name_prefix.as_ref().is_none_or(|prefix| stream.name().starts_with(prefix))
-    });
+    let streams = streams_of(&call.admin, &group_name(&call)?).await?;
     let page = reader::read(&call.admin, &streams, &query).await?;
     let events = page.events.iter().map(|event| {
         let mut rendered = render(event);
@@ -108,14 +107,14 @@ async fn filter(call: Call) -> Result<Value> {
 /// Handles `GetLogEvents`. As on AWS, events are in time order, and the request's token is returned unchanged at the end of the stream.
 async fn get(call: Call) -> Result<Value> {
     let input: EventsInput = call.input.members()?;
-    let query = input.query(Order::Descending)?;
-    let name = input.log_stream_name.ok_or_else(|| invalid_parameter("logStreamName is required."))?;
-    let mut streams = streams_of(&call.admin, &group_name(&call)?).await?;
-    streams.retain(|stream| stream.name() == name);
-    if streams.is_empty() {
+    let name = input.log_stream_name.clone().ok_or_else(|| invalid_parameter("logStreamName is required."))?;
+    let query = input.query(Order::Descending, StreamFilter::Names(vec![name.clone()]))?;
+    let streams = streams_of(&call.admin, &group_name(&call)?).await?;
+    let mut events = reader::read(&call.admin, &streams, &query).await?.events;
+    let is_known = !events.is_empty() || streams.iter().any(|stream| stream.name() == name);
+    if !is_known && time_spans(&call.admin, &streams, &query.streams).await?.is_empty() {
         return Err(client_error("ResourceNotFoundException", "The specified log stream does not exist.").into());
     }
-    let mut events = reader::read(&call.admin, &streams, &query).await?.events;
     events.sort_by_key(|event| event.position);
     let start = query.start.unwrap_or(Position { time_ms: query.range.start, index: 0 });
     let first = events.first().map_or(start, |event| event.position);
@@ -140,9 +139,37 @@ struct DescribeStreamsInput {
 
 /// Returns the time of a stream's first event in `order`.
 async fn first_time_ms(admin: &AdminClient, stream: &Stream, order: Order) -> Result<Option<u64>> {
-    let query = Query { range: 0..u64::MAX, order, start: None, pattern: None, limit: 1 };
+    let query = Query { range: 0..u64::MAX, order, start: None, streams: StreamFilter::All, pattern: None, limit: 1 };
     let page = reader::read(admin, &BTreeSet::from([stream.clone()]), &query).await?;
     Ok(page.events.first().map(|event| event.position.time_ms))
+}
+
+/// Returns the times of the first and last event of each stream that `filter` selects.
+///
+/// The stream that combines a function's processes is included only if the filter names it, so that a client that reads every stream gets
+/// each event once.
+async fn time_spans(
+    admin: &AdminClient,
+    streams: &BTreeSet<Stream>,
+    filter: &StreamFilter,
+) -> Result<BTreeMap<String, (u64, u64)>> {
+    let mut spans = BTreeMap::new();
+    for stream in streams {
+        let name = stream.name();
+        if matches!(stream, Stream::Function { .. }) {
+            let is_combined = !matches!(filter, StreamFilter::All) && filter.matches(&name);
+            for event in reader::function_events(admin, stream, filter).await? {
+                let (name, time_ms) = (if is_combined { name.clone() } else { event.stream }, event.position.time_ms);
+                spans.entry(name).or_insert((time_ms, time_ms)).1 = time_ms;
+            }
+        } else if filter.matches(&name)
+            && let Some(first_ms) = first_time_ms(admin, stream, Order::Ascending).await?
+        {
+            let last_ms = first_time_ms(admin, stream, Order::Descending).await?.unwrap_or(first_ms);
+            spans.insert(name, (first_ms, last_ms));
+        }
+    }
+    Ok(spans)
 }
 
 /// Lists only streams that have events, because AWS creates a stream with its first event.
@@ -162,13 +189,9 @@ async fn describe_streams(call: Call) -> Result<Value> {
     let group = group_name(&call)?;
     let arn = group_arn(&call.admin.account().await?, &group);
     let mut streams = BTreeMap::new();
-    for stream in streams_of(&call.admin, &group).await? {
-        let name = stream.name();
-        if !name.starts_with(input.log_stream_name_prefix.as_deref().unwrap_or_default()) {
-            continue;
-        }
-        let Some(first_ms) = first_time_ms(&call.admin, &stream, Order::Ascending).await? else { continue };
-        let last_ms = first_time_ms(&call.admin, &stream, Order::Descending).await?.unwrap_or(first_ms);
+    let (all, filter) =
+        (streams_of(&call.admin, &group).await?, StreamFilter::from_prefix(input.log_stream_name_prefix));
+    for (name, (first_ms, last_ms)) in time_spans(&call.admin, &all, &filter).await? {
         let rendered = json!({
             "logStreamName": name,
             "creationTime": first_ms,

@@ -14,7 +14,10 @@ use sluice_proto::admin::{GetLogEventsRequest, LogLine, QueryLogsRequest};
 use sluice_rpc::admin::{functions_client::FunctionsClient, logs_client::LogsClient};
 use tonic::Code;
 
-use super::{filter_pattern::FilterPattern, streams::Stream};
+use super::{
+    filter_pattern::FilterPattern,
+    streams::{Stream, StreamFilter},
+};
 use crate::{client::AdminClient, error::Result, services::listing::Order};
 
 /// The maximum total size of the log messages in one page, as on AWS.
@@ -44,8 +47,7 @@ pub(super) struct Event {
 }
 
 impl Event {
-    fn new(stream: &Stream, time_ms: u64, node_id: &str, request_id: &str, message: String) -> Self {
-        let stream = stream.name();
+    fn new(stream: String, time_ms: u64, node_id: &str, request_id: &str, message: String) -> Self {
         let digest = Digest::of([stream.as_str(), node_id, request_id, &message].join("\n").as_bytes());
         let hash = digest.as_bytes().iter().take(8).fold(0, |hash, byte| (hash << 8) | u64::from(*byte));
         Self { position: Position { time_ms, index: 0 }, stream, message, hash, repetition: 0 }
@@ -58,7 +60,7 @@ impl Event {
             (0, true) => format!("[Sluice] Data node {node_id} was killed; its last log lines may be missing."),
             _ => format!("[Sluice] Data node {node_id} lost {lost} log lines."),
         };
-        Self::new(stream, time_ms, &node_id, &request_id, message)
+        Self::new(stream.name(), time_ms, &node_id, &request_id, message)
     }
 
     pub(super) fn id(&self) -> String {
@@ -73,6 +75,7 @@ pub(super) struct Query {
     pub(super) order: Order,
     /// Where the previous page ended.
     pub(super) start: Option<Position>,
+    pub(super) streams: StreamFilter,
     pub(super) pattern: Option<FilterPattern>,
     pub(super) limit: usize,
 }
@@ -93,6 +96,9 @@ pub(super) async fn read(admin: &AdminClient, streams: &BTreeSet<Stream>, query:
         (Some(start), Order::Descending) => range.end = range.end.min(start.time_ms.saturating_add(1)),
         (None, _) => {}
     }
+    let is_selected =
+        |stream: &&Stream| matches!(stream, Stream::Function { .. }) || query.streams.matches(&stream.name());
+    let streams: Vec<_> = streams.iter().filter(is_selected).collect();
     if streams.iter().any(|stream| matches!(stream, Stream::Stage { .. })) {
         let now = SystemTime::now().duration_since(UNIX_EPOCH).unwrap_or_default();
         range.end = range.end.min(u64::try_from(now.as_millis()).unwrap_or(u64::MAX).saturating_sub(SETTLE_MS));
@@ -114,6 +120,24 @@ pub(super) async fn read(admin: &AdminClient, streams: &BTreeSet<Stream>, query:
     Ok(select(events, query, next.map(|time_ms| Position { time_ms, index: 0 })))
 }
 
+/// Returns the events of a function's group that `filter` selects, oldest first. The name of `stream` selects those of all processes.
+pub(super) async fn function_events(admin: &AdminClient, stream: &Stream, filter: &StreamFilter) -> Result<Vec<Event>> {
+    let Stream::Function { name, group, is_present } = stream else { return Ok(Vec::new()) };
+    let mut client = FunctionsClient::new(admin.channel()).max_decoding_message_size(usize::MAX);
+    let request = GetLogEventsRequest { function_name: name.clone(), include_platform_events: true };
+    let events = match client.get_log_events(request).await {
+        Err(status) if status.code() == Code::NotFound => return Ok(Vec::new()),
+        result => result?.into_inner().events.into_iter(),
+    };
+    let is_whole = filter.matches(&stream.name());
+    let in_group = events.filter(|event| event.log_group == *group || (*is_present && event.log_group.is_empty()));
+    let converted = in_group.map(|event| {
+        let stream = if event.log_stream.is_empty() { format!("sluice/{name}") } else { event.log_stream };
+        Event::new(stream, event.timestamp, &event.node_id, &event.request_id, event.prefix + &event.message)
+    });
+    Ok(converted.filter(|event| is_whole || filter.matches(&event.stream)).collect())
+}
+
 /// Appends one batch of a log stream to `events`, oldest first. If more events remain, returns the timestamp at which the batch ended.
 async fn read_stream(
     admin: &AdminClient,
@@ -124,18 +148,8 @@ async fn read_stream(
 ) -> Result<Option<u64>> {
     let (log, api_id, stage) = match stream {
         Stream::Stage { log, api_id, stage } => (*log, api_id.clone(), stage.clone()),
-        Stream::Function(name) => {
-            let mut client = FunctionsClient::new(admin.channel()).max_decoding_message_size(usize::MAX);
-            let output = match client
-                .get_log_events(GetLogEventsRequest { function_name: name.clone(), include_platform_events: true })
-                .await
-            {
-                Err(status) if status.code() == Code::NotFound => return Ok(None),
-                result => result?.into_inner().events.into_iter(),
-            };
-            events.extend(
-                output.map(|line| Event::new(stream, line.timestamp, &line.node_id, &line.request_id, line.message)),
-            );
+        Stream::Function { .. } => {
+            events.extend(function_events(admin, stream, &query.streams).await?);
             return Ok(None);
         }
     };

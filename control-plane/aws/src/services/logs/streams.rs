@@ -1,8 +1,11 @@
-//! Maps log group names to the logs that Sluice records. Each such log is one stream of its group.
+//! Maps log group names to the logs that Sluice records. A stage's log is one stream of its group, and a function has one for each
+//! process.
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use sluice_model::log_group::{EXECUTION_GROUP_PREFIX, access_group, execution_group, function_group};
+use sluice_model::log_group::{
+    EXECUTION_GROUP_PREFIX, FUNCTION_GROUP_PREFIX, access_group, execution_group, function_group, function_groups,
+};
 use sluice_proto::{
     model::{Function, LogGroup, RestApi, Stage},
     telemetry::Log,
@@ -17,8 +20,8 @@ use crate::{client::AdminClient, error::Result};
 pub(super) enum Stream {
     /// The access or execution log of a stage.
     Stage { log: Log, api_id: String, stage: String },
-    /// The output of a function.
-    Function(String),
+    /// The events that all processes of a function wrote to `group`. `is_present` is set if `$LATEST` logs to that group.
+    Function { name: String, group: String, is_present: bool },
 }
 
 impl Stream {
@@ -26,7 +29,34 @@ impl Stream {
         match self {
             Self::Stage { log: Log::Access, api_id, stage } => format!("access/{api_id}/{stage}"),
             Self::Stage { log: Log::Execution, api_id, stage } => format!("execution/{api_id}/{stage}"),
-            Self::Function(name) => format!("function/{name}"),
+            Self::Function { name, .. } => format!("function/{name}"),
+        }
+    }
+
+    fn from_function(function: &Function, group: &str) -> Self {
+        let (name, is_present) = (function.function_name.clone(), function_group(function) == group);
+        Self::Function { name, group: group.to_owned(), is_present }
+    }
+}
+
+/// Selects streams by name.
+#[derive(Debug, Clone)]
+pub(super) enum StreamFilter {
+    All,
+    Names(Vec<String>),
+    Prefix(String),
+}
+
+impl StreamFilter {
+    pub(super) fn from_prefix(prefix: Option<String>) -> Self {
+        prefix.filter(|prefix| !prefix.is_empty()).map_or(Self::All, Self::Prefix)
+    }
+
+    pub(super) fn matches(&self, name: &str) -> bool {
+        match self {
+            Self::All => true,
+            Self::Names(names) => names.iter().any(|other| other == name),
+            Self::Prefix(prefix) => name.starts_with(prefix),
         }
     }
 }
@@ -66,7 +96,10 @@ pub(super) async fn implicit_groups(admin: &AdminClient) -> Result<BTreeMap<Stri
         }
     }
     for function in admin.list::<Function>(&[]).await?.into_iter().filter(|function| function.code.is_some()) {
-        add(function_group(&function), Stream::Function(function.function_name), function.last_modified);
+        for group in function_groups(&function) {
+            let stream = Stream::from_function(&function, &group);
+            add(group, stream, function.last_modified);
+        }
     }
     Ok(groups)
 }
@@ -84,6 +117,12 @@ pub(super) async fn streams_of(admin: &AdminClient, name: &str) -> Result<BTreeS
     let stage = name.strip_prefix(EXECUTION_GROUP_PREFIX).and_then(|rest| rest.split_once('/'));
     if let Some((api_id, stage)) = stage.filter(|(api_id, stage)| !api_id.is_empty() && !stage.is_empty()) {
         streams.insert(Stream::Stage { log: Log::Execution, api_id: api_id.to_owned(), stage: stage.to_owned() });
+    }
+    // Likewise, a function's earlier events stay readable in its default group after it has moved to another.
+    if let Some(function) = name.strip_prefix(FUNCTION_GROUP_PREFIX).filter(|_| streams.is_empty()) {
+        let mut functions = admin.list::<Function>(&[]).await?.into_iter();
+        let found = functions.find(|other| other.function_name == function && other.code.is_some());
+        streams.extend(found.map(|function| Stream::from_function(&function, name)));
     }
     Ok(streams)
 }

@@ -1,6 +1,7 @@
 //! Functions and layers, with their versions, aliases, permissions and event source mappings.
 
 mod event_source;
+mod qualifier_settings;
 
 use std::io::{Cursor, Write as _};
 
@@ -54,7 +55,9 @@ pub(super) const ROWS: &[Row] = &[
     },
     Row {
         name: "Lambda::Version",
-        shape: shape!({ FunctionName, CodeSha256, Description }),
+        shape: shape!({
+            FunctionName, CodeSha256, Description, ProvisionedConcurrencyConfig: { ProvisionedConcurrentExecutions: Number },
+        }),
         required: "FunctionName",
         replaced_by: "*",
         create: "PublishVersion",
@@ -62,13 +65,14 @@ pub(super) const ROWS: &[Row] = &[
         delete: "DeleteFunction",
         reference: "{/FunctionArn}",
         attributes: &[("FunctionArn", "{/FunctionArn}"), ("Version", "{/Version}")],
+        prepare: qualifier_settings::separate_provisioning,
         lifecycle: &Version,
         ..ROW
     },
     Row {
         name: "Lambda::Alias",
         shape: shape!({
-            FunctionName, Name, FunctionVersion, Description,
+            FunctionName, Name, FunctionVersion, Description, ProvisionedConcurrencyConfig: { ProvisionedConcurrentExecutions: Number },
             RoutingConfig: { AdditionalVersionWeights: [{ FunctionVersion, FunctionWeight: Number }] },
         }),
         required: "FunctionName Name FunctionVersion",
@@ -79,7 +83,9 @@ pub(super) const ROWS: &[Row] = &[
         delete: "DeleteAlias",
         reference: "{/AliasArn}",
         attributes: &[("AliasArn", "{/AliasArn}")],
+        lifecycle: &qualifier_settings::Alias,
         prepare: |step| {
+            qualifier_settings::separate_provisioning(step);
             if let Some(weights) = step.members.pointer_mut("/RoutingConfig/AdditionalVersionWeights") {
                 *weights =
                     items(weights).map(|one| (text(&one["FunctionVersion"]), one["FunctionWeight"].clone())).collect();
@@ -103,6 +109,7 @@ pub(super) const ROWS: &[Row] = &[
         ..ROW
     },
     event_source::MAPPING,
+    qualifier_settings::EVENT_INVOKE_CONFIG,
     Row {
         name: "Lambda::Layer",
         kind: Some(Kind::Layer),
@@ -198,6 +205,10 @@ struct Version;
 
 #[tonic::async_trait]
 impl Lifecycle for Version {
+    async fn complete(&self, step: &Step<'_>, _: &mut Physical) -> Result<()> {
+        step.call_together(qualifier_settings::provisioning(step)).await
+    }
+
     async fn create(&self, step: &Step<'_>) -> Result<Physical> {
         let requests = [Request { labels: vec![step.text("FunctionName")], ..step.request(step.row.create) }];
         for _ in 0..ATTEMPTS_MAX {

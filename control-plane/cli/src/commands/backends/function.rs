@@ -10,6 +10,7 @@ use std::path::PathBuf;
 use clap::{ArgGroup, Subcommand};
 use serde_json::Value;
 use sluice_model::limits;
+use sluice_proto::admin::GetLogEventsRequest;
 use sluice_proto::model::{Function, Kind, document};
 
 use self::code::Code;
@@ -27,7 +28,7 @@ use crate::{
     output::table::column,
 };
 
-const FUNCTION: ResourceKind = ResourceKind {
+pub(crate) const FUNCTION: ResourceKind = ResourceKind {
     kind: Kind::Function,
     word: "function",
     id_chars: None,
@@ -123,6 +124,9 @@ Examples:
         /// Show only the output for this request ID (the x-amzn-RequestId or apigw-requestid response header)
         #[arg(long, value_name = "ID")]
         request: Option<String>,
+        /// Also show the START, END and REPORT events of each invocation
+        #[arg(long)]
+        reports: bool,
     },
     /// List, enable and disable the SQS queues that invoke a function (event source mappings)
     #[command(subcommand)]
@@ -176,7 +180,10 @@ impl Command {
                 FUNCTION.set(session, &[&function], operations).await
             }
             Self::Invoke { function, body } => invoke::run(session, function, body.as_deref()).await,
-            Self::Logs { function, request } => logs::show(session, function, request.as_deref()).await,
+            Self::Logs { function, request, reports } => {
+                let query = GetLogEventsRequest { function_name: function, include_platform_events: reports };
+                logs::show(session, query, request.as_deref()).await
+            }
             Self::EventSource(command) => command.run(session).await,
             Self::List(page) => FUNCTION.list_with(session, &[], &page, without_archive).await,
             Self::Get { function, freshness } => {

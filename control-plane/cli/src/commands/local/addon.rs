@@ -9,7 +9,7 @@ use clap::{Subcommand, builder::PossibleValuesParser};
 use serde_json::{Value, json};
 use sluice_settings::addons;
 
-use self::catalog::{ADDONS, Addon};
+use self::catalog::{ADDONS, Addon, Interpreter, versions};
 use crate::{
     error::CliError,
     output::{
@@ -18,11 +18,12 @@ use crate::{
     },
 };
 
-const COLUMNS: [Column; 4] = [
+const COLUMNS: [Column; 5] = [
     column("NAME", "name"),
     column("STATE", "state"),
     column("CONTENTS", "contents"),
     column("DIRECTORY", "directory"),
+    column("VERSIONS", "versions"),
 ];
 
 #[derive(Debug, Subcommand)]
@@ -64,8 +65,8 @@ async fn install_all(names: &[String], output: Output) -> Result<Vec<Value>, Cli
     let root = root.expect("there is at least one add-on root");
     let (mut rows, mut errors) = (Vec::new(), Vec::new());
     for addon in ADDONS.iter().filter(|addon| names.is_empty() || names.iter().any(|name| name == addon.name)) {
-        let result = match addon.fingerprint().await {
-            Ok(fingerprint) => install::install(addon, root, &fingerprint, output).await,
+        let result = match addon.interpreters().await {
+            Ok(found) => install::install(addon, root, &found, output).await.map(|state| (state, found)),
             Err(problem) if names.is_empty() => {
                 output.note(&format!("skipped {}: {problem}", addon.name));
                 continue;
@@ -73,7 +74,7 @@ async fn install_all(names: &[String], output: Output) -> Result<Vec<Value>, Cli
             Err(problem) => Err(problem),
         };
         match result {
-            Ok(state) => rows.push(row(addon, state, Some(&root.join(addon.name)))),
+            Ok((state, found)) => rows.push(row(addon, state, Some(&root.join(addon.name)), &found)),
             Err(problem) => errors.push(format!("cannot install the add-on {}: {problem}", addon.name)),
         }
     }
@@ -90,18 +91,19 @@ async fn list() -> Vec<Value> {
     let mut rows = Vec::new();
     for addon in ADDONS {
         let directory = addons::find(addon.name);
-        let state = match (addon.fingerprint().await, &directory) {
-            (Err(_), _) => "unusable",
-            (Ok(_), None) => "missing",
-            (Ok(fingerprint), Some(directory)) if install::is_current(directory, &fingerprint) => "installed",
-            (Ok(_), Some(_)) => "outdated",
+        let found = addon.interpreters().await.unwrap_or_default();
+        let state = match &directory {
+            _ if found.is_empty() => "unusable",
+            None => "missing",
+            Some(directory) if install::is_current(directory, &addon.fingerprint(&found)) => "installed",
+            Some(_) => "outdated",
         };
-        rows.push(row(addon, state, directory.as_deref()));
+        rows.push(row(addon, state, directory.as_deref(), &found));
     }
     rows
 }
 
-fn row(addon: &Addon, state: &str, directory: Option<&Path>) -> Value {
-    let directory = directory.map(Path::to_string_lossy);
-    json!({"name": addon.name, "state": state, "contents": addon.contents, "directory": directory})
+fn row(addon: &Addon, state: &str, directory: Option<&Path>, interpreters: &[Interpreter]) -> Value {
+    let (directory, versions) = (directory.map(Path::to_string_lossy), versions(interpreters));
+    json!({"name": addon.name, "state": state, "contents": addon.contents, "directory": directory, "versions": versions})
 }

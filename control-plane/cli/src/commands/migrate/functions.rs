@@ -4,6 +4,7 @@
 
 mod code;
 pub(super) mod event_sources;
+mod qualifier_settings;
 mod source;
 
 use clap::Args;
@@ -124,6 +125,7 @@ async fn copy_function(
         retain_local_state(&mut desired, existing);
     }
     event_sources::merge(&mut desired, existing.as_ref(), item);
+    qualifier_settings::copy(migration.aws, function.arn, &mut desired, existing.as_ref(), item).await?;
     let owner = function.arn.split(':').nth(4).unwrap_or_default();
     if !has_policy(&desired) {
         let message = "the function has no resource policy, so every API of this cluster can invoke it";
@@ -148,7 +150,7 @@ fn retain_local_state(desired: &mut Function, existing: &Function) {
         }
         desired.versions = versions;
         desired.provisioned_concurrent_executions = existing.provisioned_concurrent_executions;
-        // AWS's default is no limit, so one that was raised here remains. A 0 was AWS's, and disabled the function.
+        // AWS's default is no limit, so one that was set here remains. A 0 was AWS's, and disabled the function.
         let local_limit = existing.reserved_concurrent_executions.filter(|limit| *limit > 0);
         desired.reserved_concurrent_executions = desired.reserved_concurrent_executions.or(local_limit);
     }
@@ -160,7 +162,8 @@ fn retain_local_state(desired: &mut Function, existing: &Function) {
 
 /// Clears the fields that the cluster maintains.
 fn comparable(mut function: Function) -> Function {
+    function.event_invoke_configs.values_mut().for_each(|config| config.last_modified = None);
     function.layers.iter_mut().for_each(|layer| layer.code = None);
     function.event_source_mappings = function.event_source_mappings.iter().map(with_defaults).collect();
-    Function { level: 0, last_version: None, last_modified: None, ..function }
+    Function { level: 0, last_version: None, last_modified: None, read_only_from_version: None, ..function }
 }

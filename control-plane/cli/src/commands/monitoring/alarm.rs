@@ -57,6 +57,7 @@ Without --api, the alarm covers all requests in the cluster.
 
 Examples:
   sluice alarm create pets-errors --api pets --stage prod --metric-name 5XXError --statistic Sum --threshold 10
+  sluice alarm create worker-errors --function worker --metric-name Errors --statistic Sum --threshold 0
   sluice alarm create pets-slow --api pets --metric-name Latency --statistic p99 --threshold 500 --evaluation-periods 5 \\
       --datapoints-to-alarm 3 --alarm-action https://hooks.example/sluice --signing-secret-file ./hook.secret")]
     Create {

@@ -1,4 +1,4 @@
-//! `metrics`: queries the request metrics that data nodes report.
+//! `metrics`: queries the request and function metrics that data nodes report.
 
 pub(crate) mod rows;
 
@@ -13,7 +13,7 @@ use sluice_proto::{
 };
 use sluice_rpc::admin::metrics_client::MetricsClient;
 
-use self::rows::{Lines, Stat};
+use self::rows::{Lines, Stat, groups_functions};
 use crate::{
     args::{duration, stage_name, time_range::Span},
     client::{
@@ -21,7 +21,7 @@ use crate::{
         resource_kind::ResourceKind,
         session::{Session, ShowValue},
     },
-    commands::{admin::node, apis::route},
+    commands::{admin::node, apis::route, backends::function::FUNCTION},
     error::CliError,
     output::{Format, flag_names::Flags, plural::counted, timestamp::now_ms},
 };
@@ -53,7 +53,9 @@ Examples:
   sluice metrics pets --stage prod --by canary --since 10m
   sluice metrics --by key --since 15d -o json
   sluice metrics --by target --since 5m
-  sluice metrics --by waf-rule")]
+  sluice metrics --by waf-rule
+  sluice metrics --by function
+  sluice metrics --function orders:live --period 1m")]
 pub(crate) struct Metrics {
     /// ID or name of the API [default: all]
     api: Option<String>,
@@ -66,6 +68,9 @@ pub(crate) struct Metrics {
     /// Count only requests with this API key (ID or name)
     #[arg(long, value_name = "KEY")]
     key: Option<String>,
+    /// Show the invocations of this function, or of one of its aliases or versions, instead of requests
+    #[arg(long, value_name = "NAME[:QUALIFIER]", conflicts_with_all = ["api", "key", "canary"])]
+    function: Option<String>,
     /// Count only canary requests (true) or only other requests (false)
     #[arg(long, value_name = "BOOL", num_args = 0..=1, default_missing_value = "true")]
     canary: Option<bool>,
@@ -110,6 +115,10 @@ enum By {
     Target,
     /// Group by rule of a web ACL
     WafRule,
+    /// Show the invocations of each local function
+    Function,
+    /// Show the invocations of each alias and version of local functions
+    FunctionVersion,
 }
 
 /// A route filter: a path and an optional HTTP method.
@@ -131,13 +140,17 @@ impl Metrics {
         if !reply.supports_variants && self.by == Some(By::WafRule) {
             return Err(CliError::failed("the control node is too old to report metrics of web ACLs; upgrade it"));
         }
+        let has_functions = groups_functions(request.by());
+        if has_functions && !reply.supports_functions {
+            return Err(CliError::failed("the control node is too old to report metrics of functions; upgrade it"));
+        }
         while self.all && !reply.next_page_token.is_empty() {
             let next =
                 get(session, GetMetricsRequest { page_token: Some(reply.next_page_token), ..request.clone() }).await?;
             reply = GetMetricsReply { items: [reply.items, next.items].concat(), ..next };
         }
         if reply.items.is_empty() {
-            self.ensure_exists(session, &request.api_id).await?;
+            self.ensure_exists(session, &request).await?;
         }
         let lines = Lines::of(session, &request, &self.stat, &reply.items).await;
         let token = Some(reply.next_page_token).filter(|token| !token.is_empty());
@@ -151,7 +164,9 @@ impl Metrics {
             return Ok(());
         }
         session.output.list(&lines.columns, &lines.items, token.as_deref(), None);
-        if lines.items.is_empty() {
+        if lines.items.is_empty() && has_functions {
+            session.output.note("no matching invocations in this time range; only local functions have metrics");
+        } else if lines.items.is_empty() {
             session
                 .output
                 .note("no matching requests in this time range; run `sluice metrics` to see which APIs had traffic");
@@ -173,10 +188,14 @@ impl Metrics {
     /// Distinguishes a misspelled filter from one that matches no requests.
     ///
     /// # Errors
-    /// `Exit::Failed` if the data node, API, stage or route does not exist.
-    async fn ensure_exists(&self, session: &Session, api_id: &str) -> Result<(), CliError> {
+    /// `Exit::Failed` if the data node, function, API, stage or route does not exist.
+    async fn ensure_exists(&self, session: &Session, request: &GetMetricsRequest) -> Result<(), CliError> {
+        let api_id = request.api_id.as_str();
         if let Some(node) = &self.node {
             node::ensure_exists(session, node).await?;
+        }
+        if self.function.is_some() {
+            session.get(&FUNCTION, &[&request.function_name], ShowValue::No).await?;
         }
         let Some(api) = &self.api else { return Ok(()) };
         session.id_of(&API, api).await?;
@@ -197,12 +216,22 @@ impl Metrics {
         let api_id = id_of(session, &API, self.api.as_deref()).await?;
         let key_id = id_of(session, &KEY, self.key.as_deref()).await?;
         let Route { method, resource } = self.route.clone().unwrap_or_default();
+        let function = self.function.as_deref().unwrap_or_default();
+        let (function_name, resource) = match function.split_once(':') {
+            Some((name, _)) => (name, function.to_owned()),
+            None => (function, resource),
+        };
         let by = self.by.unwrap_or(match (&self.api, &self.stage, &self.route) {
+            _ if self.function.is_some() => By::Function,
             (None, ..) => By::Api,
             (Some(_), None, None) => By::Stage,
             _ if self.key.is_some() => By::Stage,
             _ => By::Method,
         });
+        let by = if by == By::Total && self.function.is_some() { telemetry::By::AllFunctions } else { by.into() };
+        if groups_functions(by) && self.stat.contains(&Stat::Cache) {
+            return Err(CliError::usage("--stat: functions have no cache statistics"));
+        }
         let whole = |period: Duration| {
             let seconds = u32::try_from(period.as_secs()).ok();
             let seconds = seconds.filter(|seconds| *seconds > 0 && period.subsec_millis() == 0);
@@ -225,10 +254,12 @@ impl Metrics {
             to_ms: Some(span.end),
             span_ms: span.end - span.start,
             period_s: self.period.map(whole).transpose()?.unwrap_or(0),
-            by: telemetry::By::from(by).into(),
+            by: by.into(),
             percentiles: self.stat.iter().filter_map(|stat| stat.percentile()).collect(),
             page_size: self.page_size,
             page_token: self.next_token.clone(),
+            function_name: function_name.to_owned(),
+            ..GetMetricsRequest::default()
         })
     }
 }
@@ -245,6 +276,8 @@ impl From<By> for telemetry::By {
             By::Canary => Self::Canary,
             By::Target => Self::Target,
             By::WafRule => Self::WafRule,
+            By::Function => Self::Function,
+            By::FunctionVersion => Self::FunctionVersion,
         }
     }
 }

@@ -4,6 +4,7 @@ use sluice_compile::read_function_policy;
 use sluice_model::{
     AwsAccount, Diagnostics,
     function::{latest_version, policies, version_number},
+    level,
 };
 use sluice_proto::model::{Function, FunctionVersion};
 
@@ -18,6 +19,15 @@ pub(super) fn record_history(function: &mut Function, before: Option<&Function>,
         let is_unchanged = is_same_configuration(&latest_version(function), &latest_version(before));
         function.last_modified = if is_unchanged { before.last_modified } else { i64::try_from(now_ms).ok() };
     }
+}
+
+/// Makes a function's code read-only once it gets an archive at feature level 4. Earlier archives may rely on being writable.
+pub(super) fn record_read_only(function: &mut Function, before: Option<&Function>, cluster_level: u32) {
+    let has_archive = function.code.as_ref().is_some_and(|code| code.directory.is_empty());
+    let is_new = has_archive && before.is_none_or(|before| before.code != function.code);
+    let next_version = before.and_then(|before| before.last_version).unwrap_or(0).saturating_add(1);
+    let first = (is_new && cluster_level >= level::FOURTH).then_some(next_version);
+    function.read_only_from_version = before.and_then(|before| before.read_only_from_version).or(first);
 }
 
 /// Rejects a change to the code or configuration of a published version.

@@ -1,7 +1,7 @@
 use bytes::Bytes;
 use sluice_model::{AwsAccount, Digest};
 use sluice_pipeline::{LocalEvent, NotQueued};
-use sluice_proto::model::Function;
+use sluice_proto::model::{EventInvokeConfig, Function};
 use sluice_telemetry::Metrics;
 use tempfile::TempDir;
 use tokio::sync::mpsc;
@@ -25,6 +25,9 @@ struct Fixture {
     records: Vec<Record>,
     /// The present owner of all functions, or `None` if they are deleted.
     owner: Option<OwnerId>,
+    /// The settings of the alias `live`.
+    config: EventInvokeConfig,
+    qualifier: Option<Arc<str>>,
 }
 
 fn team(name: &str) -> OwnerId {
@@ -50,7 +53,7 @@ impl Fixture {
     /// Starts again from the files, `seconds` later on the system clock. Only the function `mail` still exists.
     fn restart(self, seconds: u64) -> Self {
         tokio::runtime::Builder::new_current_thread().enable_time().build().unwrap().block_on(self.store.close());
-        let mut next = Self { owner: self.owner, ..Self::open(self.directory) };
+        let mut next = Self { owner: self.owner, config: self.config, ..Self::open(self.directory) };
         next.restore(seconds);
         next
     }
@@ -77,12 +80,14 @@ impl Fixture {
             stored,
             records,
             owner: Some(team("shop")),
+            config: EventInvokeConfig::default(),
+            qualifier: None,
         }
     }
 
     fn push(&mut self, name: &str, bytes: usize) -> Result<(), NotQueued> {
         let (payload, request_id) = (vec![b'1'; bytes].into(), "id".to_owned());
-        let event = LocalEvent { payload, request_id, ..LocalEvent::default() };
+        let event = LocalEvent { payload, request_id, qualifier: self.qualifier.clone(), ..LocalEvent::default() };
         let admitted = self.backlog.admit(self.owner.clone().unwrap(), &function(name, 2), event);
         let event = admitted.map_err(|reason| self.backlog.reject(reason))?;
         self.store.write(event).blocking_recv().unwrap()?;
@@ -94,7 +99,12 @@ impl Fixture {
     fn run(&mut self, second: u64, outcome: &Outcome) -> usize {
         let now = self.began + Duration::from_secs(second);
         self.queue.release_due(now);
-        let started = self.queue.start(|name| Some((self.owner.clone()?, function(name, 2))), now);
+        let current = |name: &str| {
+            let mut latest = Arc::into_inner(function(name, 2))?;
+            latest.document.event_invoke_configs.insert("live".into(), self.config);
+            Some((self.owner.clone()?, Arc::new(latest)))
+        };
+        let started = self.queue.start(current, |_| 0, now);
         let count = started.len();
         started.into_iter().for_each(|(_, event)| self.queue.finish(event, outcome, now));
         count
@@ -138,8 +148,8 @@ fn events_start_within_the_concurrency_of_the_current_function() {
     (0..7).for_each(|_| fixture.push("mail", 2).unwrap());
     assert_eq!(fixture.run(0, &RETURNED), 2);
     let raised = |_: &str| Some((team("shop"), function("mail", 4)));
-    let running = fixture.queue.start(raised, fixture.began);
-    assert_eq!((running.len(), fixture.queue.start(raised, fixture.began).len()), (4, 0));
+    let running = fixture.queue.start(raised, |_| 0, fixture.began);
+    assert_eq!((running.len(), fixture.queue.start(raised, |_| 0, fixture.began).len()), (4, 0));
     drop((running, std::mem::take(&mut fixture.queue)));
     assert_eq!(fixture.counts(), [7, 0, 0, 2, 0]);
     assert_eq!(fixture.restart(0).counts(), [5, 0, 0, 0, 0], "running and queued events survive a restart");
@@ -226,4 +236,33 @@ fn an_event_without_an_owner_is_not_resumed_for_a_team_that_creates_its_function
         }
         assert_eq!(fixture.run(0, &RETURNED), expected);
     }
+}
+
+#[test]
+fn the_settings_of_the_invoked_qualifier_limit_retries_and_age_also_after_a_restart() {
+    for (qualifier, retries, age, expected, reason) in [
+        ("live", Some(0), None, [1, 0, 0], "has no retries"),
+        ("live", Some(1), None, [1, 1, 0], "failed 2 times"),
+        ("live", None, Some(100), [1, 1, 0], "maximum age"),
+        ("live", None, Some(60), [1, 0, 0], "maximum age"),
+        ("beta", Some(0), Some(60), [1, 1, 1], "failed 3 times"),
+    ] {
+        for restarts in [false, true] {
+            let mut fixture = Fixture { qualifier: Some(qualifier.into()), ..Fixture::new() };
+            (fixture.config.maximum_retry_attempts, fixture.config.maximum_event_age_in_seconds) = (retries, age);
+            fixture.push("mail", 2).unwrap();
+            let mut fixture = if restarts { fixture.restart(0) } else { fixture };
+            assert_eq!([0, 60, 180].map(|second| fixture.run(second, &FAILED)), expected, "{reason}");
+            assert!(fixture.last_log().ends_with(reason), "{}", fixture.last_log());
+        }
+    }
+}
+
+#[test]
+fn lowered_retries_apply_to_an_event_that_awaits_one() {
+    let mut fixture = Fixture { qualifier: Some("live".into()), ..Fixture::new() };
+    fixture.push("mail", 2).unwrap();
+    assert_eq!(fixture.run(0, &FAILED), 1);
+    fixture.config.maximum_retry_attempts = Some(0);
+    assert_eq!((fixture.run(60, &FAILED), fixture.counts()), (0, [1, 0, 1, 0, 1]));
 }

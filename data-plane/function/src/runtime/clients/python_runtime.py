@@ -20,6 +20,11 @@ from types import ModuleType, SimpleNamespace
 from typing import Any, cast
 
 LOG_FORMAT = "[%(levelname)s]\t%(asctime)s.%(msecs)03dZ\t%(aws_request_id)s\t%(message)s"
+TIME_FORMAT = "%Y-%m-%dT%H:%M:%S"
+LOG_DESCRIPTOR_VARIABLE = "_LAMBDA_TELEMETRY_LOG_FD"
+IS_JSON_LOG = os.environ.get("AWS_LAMBDA_LOG_FORMAT", "").upper() == "JSON"
+# Any other attribute of a record comes from `extra`.
+RECORD_ATTRIBUTES = {*vars(logging.makeLogRecord({})), "aws_request_id", "asctime", "message"}
 CLIENT_FIELDS = ("installation_id", "app_title", "app_version_name", "app_version_code", "app_package_name")
 
 
@@ -65,7 +70,7 @@ class LambdaContext:
         return max(self._deadline_ms - int(time.time() * 1000), 0)
 
     def log(self, message: object) -> None:
-        sys.stdout.write(str(message))
+        LogSink.write(logging.NOTSET, str(message))
 
 
 def parse_client_context(text: str | None) -> SimpleNamespace | None:
@@ -97,13 +102,63 @@ class RequestIdFilter(logging.Filter):
         return True
 
 
+class LogSink(logging.Handler):
+    """Writes each record as one frame or, if a wrapper has removed the descriptor's variable, as one line of stdout."""
+
+    descriptor: int | None = None
+
+    @classmethod
+    def write(cls, level: int, text: str) -> None:
+        if cls.descriptor is None:
+            print(text.replace("\n", "\r"))
+            return
+        body = text.encode(errors="backslashreplace") + b"\n"
+        # Frames number the levels from 1 for TRACE to 6 for FATAL.
+        kind = (0xA55A0002 if IS_JSON_LOG else 0xA55A0003) | (min(level // 10 + 1, 6) if level > 0 else 0) << 2
+        frame = kind.to_bytes(4, "big") + len(body).to_bytes(4, "big") + (time.time_ns() // 1000).to_bytes(8, "big") + body
+        while frame:
+            try:
+                frame = frame[os.write(cls.descriptor, frame) :]
+            except BlockingIOError:
+                # A child process has made the shared pipe non-blocking.
+                time.sleep(0.001)
+
+    def emit(self, record: logging.LogRecord) -> None:
+        try:
+            self.write(record.levelno, self.format(record))
+        except Exception:  # noqa: BLE001
+            self.handleError(record)
+
+
+def timestamp(seconds: float) -> str:
+    return f"{time.strftime(TIME_FORMAT, time.gmtime(seconds))}.{int(seconds % 1 * 1000):03}Z"
+
+
+class JsonFormatter(logging.Formatter):
+    """Lambda's JSON format."""
+
+    def format(self, record: logging.LogRecord) -> str:
+        fields: dict[str, object] = {"timestamp": timestamp(record.created), "level": record.levelname, "message": record.getMessage()}
+        fields.update(logger=record.name, requestId=getattr(record, "aws_request_id", ""))
+        if record.exc_info and (error := record.exc_info[1]) is not None:
+            fields.update(stackTrace=traceback.format_tb(record.exc_info[2]), errorType=type(error).__name__, errorMessage=str(error))
+            fields["location"] = f"{record.pathname}:{record.funcName}:{record.lineno}"
+        extra = {name: value for name, value in vars(record).items() if name not in RECORD_ATTRIBUTES and name not in fields}
+        return json.dumps({**fields, **extra}, ensure_ascii=False, default=str)
+
+
 def set_up_logging() -> RequestIdFilter:
-    formatter = logging.Formatter(LOG_FORMAT, "%Y-%m-%dT%H:%M:%S")
+    if descriptor := os.environ.pop(LOG_DESCRIPTOR_VARIABLE, None):
+        LogSink.descriptor = int(descriptor)
+    formatter = JsonFormatter() if IS_JSON_LOG else logging.Formatter(LOG_FORMAT, TIME_FORMAT)
     formatter.converter = time.gmtime
-    handler, request_ids = logging.StreamHandler(sys.stdout), RequestIdFilter()
+    handler, request_ids = LogSink(), RequestIdFilter()
     handler.setFormatter(formatter)
     handler.addFilter(request_ids)
     logging.getLogger().addHandler(handler)
+    level = os.environ.get("AWS_LAMBDA_LOG_LEVEL", "").upper().replace("TRACE", "DEBUG")
+    if isinstance(logging.getLevelName(level), int):
+        logging.getLogger().setLevel(level)
     return request_ids
 
 
@@ -166,9 +221,12 @@ def report_error(error: Exception, request_id: str) -> bytes:
     else:
         frames = [frame for frame in traceback.extract_tb(error.__traceback__) if frame.filename != __file__]
         kind, trace = type(error).__name__, traceback.format_list(frames)
-    heading = "Traceback (most recent call last):\n" if trace else ""
-    print(f"[ERROR] {kind}: {error}\n{heading}{''.join(trace)}".rstrip())
     body = {"errorMessage": str(error), "errorType": kind, "requestId": request_id, "stackTrace": trace}
+    if IS_JSON_LOG:
+        LogSink.write(logging.ERROR, json.dumps({"timestamp": timestamp(time.time()), "level": "ERROR", **body}))
+    else:
+        heading = "Traceback (most recent call last):\n" if trace else ""
+        LogSink.write(logging.ERROR, f"[ERROR] {kind}: {error}\n{heading}{''.join(trace)}".rstrip())
     return json.dumps(body).encode()
 
 
@@ -210,6 +268,9 @@ def set_module_path() -> list[str]:
 
 def main() -> None:
     cast("Any", sys.stdout).reconfigure(errors="backslashreplace")
+    if descriptor := os.environ.get(LOG_DESCRIPTOR_VARIABLE):
+        # AWS's client closes the descriptor when it exits, which must not close stdout.
+        os.environ[LOG_DESCRIPTOR_VARIABLE] = str(os.dup(int(descriptor)))
     if endpoint := os.environ.get("_SLUICE_CONNECTIONS_URL"):
         sys.path.insert(0, os.path.dirname(os.path.realpath(__file__)))
         importlib.import_module("sluice_connections").install(endpoint)

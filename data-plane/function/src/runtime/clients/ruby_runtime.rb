@@ -44,6 +44,54 @@ module SluiceRuntime
     end
   end
 
+  # The device and the default formatter of a Logger that writes to stdout or stderr. Each call makes one record.
+  module Log
+    IS_JSON = ENV['AWS_LAMBDA_LOG_FORMAT'] == 'JSON'
+    IS_FRAMED = ENV.delete('_LAMBDA_TELEMETRY_LOG_FD') == '1'
+
+    class << self
+      attr_accessor :request_id, :datetime_format
+
+      def write(text)
+        return STDOUT.puts(text.b.chomp.tr("\n", "\r")) unless IS_FRAMED
+
+        STDOUT.write([IS_JSON ? 0xa55a0002 : 0xa55a0003, text.bytesize, (Time.now.to_f * 1e6).to_i, text].pack('NNQ>a*'))
+      end
+
+      def close; end
+
+      def call(severity, time, progname, message)
+        text = message.is_a?(Exception) ? message.full_message(highlight: false) : message
+        text = (text.is_a?(String) ? text : text.inspect).dup.force_encoding('UTF-8').scrub
+        return json(level: severity, message: text, logger: progname) if IS_JSON
+
+        time = time.strftime(datetime_format || '%FT%T.%6N')
+        "#{severity[0]}, [#{time} ##{Process.pid}] #{severity.rjust(5)} #{request_id} -- #{progname}: #{text}\n"
+      end
+
+      def json(fields)
+        JSON.generate({ timestamp: Time.now.utc.strftime('%FT%T.%6NZ'), **fields, requestId: request_id }.compact)
+      end
+    end
+
+    # Prepended to Logger.
+    module Redirection
+      def initialize(device, *arguments, **options)
+        is_standard = [$stdout, $stderr].include?(device)
+        super(is_standard ? Log : device, *arguments, **options)
+        @default_formatter = Log if is_standard
+      end
+    end
+  end
+
+  def self.redirect_loggers
+    require 'logger'
+    Logger.prepend(Log::Redirection)
+  rescue LoadError
+    # The library is optional from Ruby 4 on.
+    nil
+  end
+
   # Loads `FILE.METHOD` or `FILE.CLASS.METHOD`.
   def self.load_handler(name)
     file, *owner, method = name.split('.')
@@ -53,13 +101,15 @@ module SluiceRuntime
 
   # Logs an error and returns it in Lambda's format.
   def self.report_error(phase, error)
-    warn error.full_message(highlight: false)
     trace = (error.backtrace || []).reject { |frame| frame.start_with?(__FILE__) }.first(100)
     message = error.message.dup.force_encoding('UTF-8').scrub
-    JSON.generate(errorMessage: message, errorType: "#{phase}<#{error.class}>", stackTrace: trace)
+    fields = { errorMessage: message, errorType: "#{phase}<#{error.class}>", stackTrace: trace }
+    Log.write(Log::IS_JSON ? Log.json(level: 'ERROR', **fields) : error.full_message(highlight: false))
+    JSON.generate(fields)
   end
 
   def self.invoke(handler, headers, payload)
+    Log.request_id = headers['lambda-runtime-aws-request-id']
     ENV['_X_AMZN_TRACE_ID'] = headers['lambda-runtime-trace-id']
     result = handler.call(event: JSON.parse(payload), context: LambdaContext.new(headers))
     ['response', result.respond_to?(:read) ? result.read : result.to_json]
@@ -69,6 +119,7 @@ module SluiceRuntime
 
   def self.run
     $stdout.sync = true
+    redirect_loggers
     api = RuntimeApi.new(ENV.fetch('AWS_LAMBDA_RUNTIME_API'))
     begin
       handler = load_handler(ENV.fetch('_HANDLER'))

@@ -15,6 +15,18 @@ pub(super) fn detect(view: &StateView) -> Vec<Diagnostic> {
     let (mut problems, mut policy_names) = (Vec::new(), BTreeSet::new());
     for grant in grants::all(view) {
         let (id, user, role) = (&grant.access_key_id, &grant.user_name, &grant.role);
+        if !grant.function_role.is_empty() {
+            if !grants::roles::is_current(view, &grant) {
+                let message =
+                    "the role's grant has no effect, because the role was removed, replaced or moved to another owner";
+                let hint =
+                    format!("run `sluice iam grant revoke {id}`, and create a new grant if its functions need one");
+                problems.push(
+                    Diagnostic::warning("grant-void", format!("role {}", grant.function_role), message).hint(hint),
+                );
+            }
+            continue;
+        }
         let key = read::by_id::<IamAccessKey>(view, id);
         let Some(key) = key.filter(|key| grants::fingerprint(view, key) == grant.key_fingerprint) else {
             let message = "the key's grant has no effect, because the key was removed or replaced, as by a restore";

@@ -52,6 +52,7 @@ fn detect<R: Replica>(admin: &Admin<R>, view: &View<R::Tables>) -> Vec<Diagnosti
     problems.extend(stages::detect(admin, view));
     problems.extend(breakers::detect(view, &admin.sessions.nodes()));
     problems.extend(waf::detect(view));
+    problems.extend(admin.tools.function_problems(view));
     // The remaining detectors concern the whole cluster, and may name any team's objects.
     if view.team().is_some() {
         return problems;

@@ -159,6 +159,14 @@ fn local_faults(at: &str, health: &NodeHealth) -> Vec<Diagnostic> {
             &health.domain_error,
             "correct the domain, its certificate or its trust store",
         ),
+        health.provisioning.iter().find(|one| !one.error.is_empty()).map(|one| {
+            let message = format!(
+                "function {}:{} has {} of its {} provisioned processes: {}",
+                one.function_name, one.version, one.ready, one.requested, one.error
+            );
+            Diagnostic::warning("function-not-provisioned", at, message)
+                .hint("lower the provisioned concurrency, which applies to each data node, or remove the cause")
+        }),
         health.low_disk_mib.map(|mib| low_disk(at, mib)),
         health.is_overloaded.then(|| {
             Diagnostic::error(

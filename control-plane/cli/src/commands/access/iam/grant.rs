@@ -1,4 +1,4 @@
-//! `iam grant`: the rights of access keys to use the AWS management API.
+//! `iam grant`: the rights of access keys and of functions' roles to use the AWS management API.
 
 use clap::{Args, Subcommand};
 use serde_json::{Value, json};
@@ -28,31 +28,32 @@ const COLUMNS: [Column; 8] = [
 
 #[derive(Debug, Subcommand)]
 pub(crate) enum Command {
-    /// Allow an access key to use the AWS management API with the rights of an operator role
+    /// Allow an access key, or the functions of an IAM role, to use the AWS management API with the rights of an operator role
     #[command(after_help = "\
 Examples:
   sluice iam grant create --user ci --role deployer --management-only
-  sluice iam grant create --access-key AKIAIOSFODNN7EXAMPLE --role viewer")]
+  sluice iam grant create --access-key AKIAIOSFODNN7EXAMPLE --role viewer
+  sluice iam grant create --function-role signup --role deployer")]
     Create {
         #[command(flatten)]
         key: KeyChoice,
-        /// Role that limits the key's rights; the user's policies can narrow them
+        /// Role that limits the rights; the policies of the user or IAM role can narrow them
         #[arg(long, value_enum)]
         role: Role,
         /// Limit a viewer or deployer to this team's objects
         #[arg(long, value_name = "TEAM")]
         team: Option<String>,
         /// Create a key whose secret never reaches a data node (recommended). It cannot call deployed APIs
-        #[arg(long, conflicts_with = "access_key")]
+        #[arg(long, conflicts_with_all = ["access_key", "function_role"])]
         management_only: bool,
     },
-    /// List the access keys that can use the AWS management API
+    /// List the access keys and IAM roles that can use the AWS management API
     #[command(after_help = "Example:\n  sluice iam grant list")]
     List,
-    /// Revoke the grant of an access key. A management-only key is deleted; any other can still call deployed APIs
+    /// Revoke a grant. A management-only key is deleted; any other can still call deployed APIs
     #[command(after_help = "Example:\n  sluice iam grant revoke AKIAIOSFODNN7EXAMPLE")]
     Revoke {
-        /// ID of the access key
+        /// ID of the access key, or role:NAME for an IAM role
         id: String,
     },
 }
@@ -66,6 +67,9 @@ pub(crate) struct KeyChoice {
     /// Use an existing access key, replacing its grant; everyone who knows its secret gets the rights
     #[arg(long, value_name = "ID")]
     access_key: Option<String>,
+    /// Grant to the functions that have this IAM role, within the role's team. Any data node can act as the role
+    #[arg(long, value_name = "NAME")]
+    function_role: Option<String>,
 }
 
 impl Command {
@@ -73,7 +77,8 @@ impl Command {
         match self {
             Self::Create { key, role, team, management_only } => {
                 let new_key = if management_only { Key::ManagementOnlyUserName } else { Key::UserName };
-                create(session, key.user.map(new_key).or(key.access_key.map(Key::AccessKeyId)), role, team).await
+                let existing = key.access_key.map(Key::AccessKeyId).or(key.function_role.map(Key::FunctionRole));
+                create(session, key.user.map(new_key).or(existing), role, team).await
             }
             Self::List => list(session).await,
             Self::Revoke { id } => revoke(session, id).await,
@@ -83,7 +88,7 @@ impl Command {
 
 async fn create(session: &Session, key: Option<Key>, role: Role, team: Option<String>) -> Result<(), CliError> {
     let team = session.checked_team(team).await?;
-    let is_new_key = !matches!(key, Some(Key::AccessKeyId(_)));
+    let is_new_key = !matches!(key, Some(Key::AccessKeyId(_) | Key::FunctionRole(_)));
     let message = PutGrantRequest { request_id: session.requests.next(), key, role: role.name().to_owned(), team };
     let reply = session
         .client
@@ -95,7 +100,10 @@ async fn create(session: &Session, key: Option<Key>, role: Role, team: Option<St
         document["secretAccessKey"] = json!(secret);
     }
     let team = if grant.team.is_empty() { String::new() } else { format!(" in team {}", grant.team) };
-    let what = format!("the role {}{team} to access key {id} of user {}", grant.role, grant.user_name);
+    let what = match grant.function_role.as_str() {
+        "" => format!("the role {}{team} to access key {id} of user {}", grant.role, grant.user_name),
+        name => format!("the role {}{team} to the functions of IAM role {name}", grant.role),
+    };
     session.output.changed(Changed { verb: "granted", what, document, revision: None });
     if !is_new_key {
         return Ok(());
@@ -129,13 +137,13 @@ async fn revoke(session: &Session, id: String) -> Result<(), CliError> {
         .call(session.timeout, message, async |channel, request| GrantsClient::new(channel).delete(request).await)
         .await?;
     let document = json!({"deleted": {"kind": "grant", "ids": [id]}});
-    let what = format!("the grant of access key {id}");
+    let what = format!("the grant of {}{id}", if id.contains(':') { "" } else { "access key " });
     session.output.changed(Changed { verb: "revoked", what, document, revision: None });
     Ok(())
 }
 
 fn grant_json(grant: &GrantLine) -> Value {
-    json!({
+    let mut document = json!({
         "accessKeyId": grant.access_key_id,
         "userName": grant.user_name,
         "role": grant.role,
@@ -144,5 +152,9 @@ fn grant_json(grant: &GrantLine) -> Value {
         "createdDate": grant.created_ms / 1000,
         "createdBy": grant.created_by,
         "managementOnly": grant.management_only,
-    })
+    });
+    if !grant.function_role.is_empty() {
+        document["functionRole"] = json!(grant.function_role);
+    }
+    document
 }

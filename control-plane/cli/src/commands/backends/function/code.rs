@@ -53,7 +53,7 @@ pub(crate) struct Code {
     #[arg(long, value_name = "MIB", conflicts_with = "endpoint")]
     memory_size: Option<i32>,
     /// Maximum concurrent invocations on each gateway server (data node), 0 to 1000; each runs in its own process,
-    /// and 0 disables the function [default: 10]
+    /// and 0 disables the function [default: a share of the node's free capacity]
     #[arg(long, value_name = "N", conflicts_with = "endpoint")]
     reserved_concurrent_executions: Option<i32>,
     /// Number of function processes to start in advance on each gateway server (data node), to avoid cold starts

@@ -11,8 +11,11 @@ use crate::{
 };
 
 /// Prints a function's log lines, oldest first, optionally filtered by request ID.
-pub(super) async fn show(session: &Session, function_name: String, request: Option<&str>) -> Result<(), CliError> {
-    let message = GetLogEventsRequest { function_name, include_platform_events: false };
+pub(super) async fn show(
+    session: &Session,
+    message: GetLogEventsRequest,
+    request: Option<&str>,
+) -> Result<(), CliError> {
     let send = async |channel, request| FunctionsClient::new(channel).get_log_events(request).await;
     let reply = session.client.read(session.timeout, message, send).await?;
     let events = reply.events.iter().filter(|event| request.is_none_or(|id| event.request_id == id));
@@ -30,18 +33,20 @@ fn event_json(event: &LogEvent) -> Value {
     json!({
         "timestamp": event.timestamp,
         "message": event.message,
+        "level": (!event.level.is_empty()).then_some(&event.level),
         "requestId": event.request_id,
         "node": event.node_id,
     })
 }
 
+/// Formats an event. Each line of a record gets the time and request ID, so that a record cannot forge another event.
 fn line(event: &LogEvent) -> String {
     let request_id = if event.request_id.is_empty() { "-" } else { &event.request_id };
-    format!(
-        "{}  {request_id}  {}",
-        timestamp::utc(i64::try_from(event.timestamp / 1_000).unwrap_or(i64::MAX)),
-        one_line(&event.message)
-    )
+    let time = timestamp::utc(i64::try_from(event.timestamp / 1_000).unwrap_or(i64::MAX));
+    // Without a prefix, a message states its own level.
+    let level = if event.prefix.is_empty() { String::new() } else { format!("{}  ", one_line(&event.level)) };
+    let rows = event.message.split('\n').map(|row| format!("{time}  {request_id}  {level}{}", one_line(row)));
+    rows.collect::<Vec<_>>().join("\n")
 }
 
 #[cfg(test)]

@@ -18,7 +18,7 @@ use tokio::{
     time::{sleep, timeout},
 };
 
-use super::catalog::{Addon, PackageManager};
+use super::catalog::{Addon, Interpreter, PackageManager, Scope};
 use crate::output::Output;
 
 /// The file with the fingerprint of an installation. A directory without it is never replaced.
@@ -34,9 +34,10 @@ pub(super) fn is_current(directory: &Path, fingerprint: &str) -> bool {
 pub(super) async fn install(
     addon: &Addon,
     root: &Path,
-    fingerprint: &str,
+    interpreters: &[Interpreter],
     output: Output,
 ) -> Result<&'static str, String> {
+    let fingerprint = &addon.fingerprint(interpreters);
     let (directory, staging) = (root.join(addon.name), root.join(format!(".{}.partial", addon.name)));
     if is_current(&directory, fingerprint) {
         return Ok("unchanged");
@@ -56,7 +57,8 @@ pub(super) async fn install(
         return Err(format!("{} exists and is not an add-on; move it, or set SLUICE_ADDON_DIR", directory.display()));
     }
     prepare(addon, &staging, fingerprint).map_err(write_error)?;
-    let result = run(addon.manager, &staging).await.and_then(|()| swap(&staging, &directory).map_err(write_error));
+    let result =
+        fill(addon, interpreters, &staging).await.and_then(|()| swap(&staging, &directory).map_err(write_error));
     // The next installation removes whatever remains.
     drop(fs::remove_dir_all(&staging));
     result.map(|()| "installed")
@@ -83,21 +85,33 @@ fn prepare(addon: &Addon, staging: &Path, fingerprint: &str) -> io::Result<()> {
     addon.files.iter().try_for_each(|(name, text)| fs::write(staging.join(name), text))
 }
 
-async fn run(manager: &PackageManager, staging: &Path) -> Result<(), String> {
-    let PackageManager { name, debian_package, .. } = manager;
-    let mut command = Command::new(manager.program);
-    command.args(manager.arguments.split_whitespace()).current_dir(staging).kill_on_drop(true);
+/// Installs the packages with the first interpreter. Functions cannot write bytecode, so the other versions compile theirs now.
+async fn fill(addon: &Addon, interpreters: &[Interpreter], staging: &Path) -> Result<(), String> {
+    let PackageManager { name, debian_package, program, arguments, .. } = addon.manager;
+    let program = program.map_or(&*interpreters[0].program, Path::new);
+    run(program, arguments, staging).await.map_err(|problem| {
+        format!(
+            "{name} failed ({problem}); check that it is installed (`apt install {debian_package}`) and can reach its registry"
+        )
+    })?;
+    for Interpreter { program, runtime } in interpreters.iter().skip(1).filter(|_| addon.scope == Scope::EachCompiled) {
+        let compiled = run(program, "-I -m compileall -q .", staging).await;
+        compiled.map_err(|problem| format!("{runtime} ({}) cannot compile it: {problem}", program.display()))?;
+    }
+    Ok(())
+}
+
+async fn run(program: &Path, arguments: &str, staging: &Path) -> Result<(), String> {
+    let mut command = Command::new(program);
+    command.args(arguments.split_whitespace()).current_dir(staging).kill_on_drop(true);
     // These checks of pip protect the system's packages, which remain untouched.
     command.env("PIP_REQUIRE_VIRTUALENV", "false").env("PIP_ROOT_USER_ACTION", "ignore");
-    let problem = match timeout(INSTALL_TIMEOUT, command.stdin(Stdio::null()).stdout(io::stderr()).status()).await {
-        Ok(Ok(status)) if status.success() => return Ok(()),
-        Ok(Ok(status)) => status.to_string(),
-        Ok(Err(error)) => error.to_string(),
-        Err(_) => "timed out".to_owned(),
-    };
-    Err(format!(
-        "{name} failed ({problem}); check that it is installed (`apt install {debian_package}`) and can reach its registry"
-    ))
+    match timeout(INSTALL_TIMEOUT, command.stdin(Stdio::null()).stdout(io::stderr()).status()).await {
+        Ok(Ok(status)) if status.success() => Ok(()),
+        Ok(Ok(status)) => Err(status.to_string()),
+        Ok(Err(error)) => Err(error.to_string()),
+        Err(_) => Err("timed out".to_owned()),
+    }
 }
 
 fn swap(staging: &Path, directory: &Path) -> io::Result<()> {

@@ -35,15 +35,13 @@ pub(super) fn credential(url: &str, layout: &Layout) -> Result<Credential, CliEr
         (None, None) => (DUMMY_KEY.to_owned(), DUMMY_KEY.to_owned(), None),
         _ => return Err(CliError::usage("set both AWS_ACCESS_KEY_ID and AWS_SECRET_ACCESS_KEY, or neither")),
     };
-    // Functions that invoke other functions must reach this cluster.
-    let lambda = layout.management_urls().into_iter().next().map(|own| ("lambda".to_owned(), own));
     let credential = Credential {
         name: NAME.to_owned(),
         description: Some(DESCRIPTION.to_owned()),
         access_key_id: Some(id),
         secret_access_key: Some(secret),
         session_token,
-        endpoints: [(ALL_SERVICES.to_owned(), url.to_owned())].into_iter().chain(lambda).collect(),
+        endpoints: [(ALL_SERVICES.to_owned(), url.to_owned())].into(),
         for_functions: Some(true),
         ..Credential::default()
     };

@@ -139,10 +139,20 @@ fn lambda_settings(settings: &Value) -> LambdaSettings {
 
 /// Returns the items in `member` from all pages of a Lambda list, in the region of `arn`.
 pub(super) async fn list(aws: &AwsClient, arn: &str, path: &[&str], member: &str) -> Result<Vec<Value>, CliError> {
+    list_with_query(aws, arn, path, None, member).await
+}
+
+pub(super) async fn list_with_query(
+    aws: &AwsClient,
+    arn: &str,
+    path: &[&str],
+    parameter: Option<(&str, &str)>,
+    member: &str,
+) -> Result<Vec<Value>, CliError> {
     let (mut items, mut seen) = (Vec::new(), BTreeSet::new());
     let mut marker: Option<String> = None;
     while seen.insert(marker.clone()) {
-        let query = Vec::from_iter(marker.as_deref().map(|marker| ("Marker", marker)));
+        let query = Vec::from_iter(parameter.into_iter().chain(marker.as_deref().map(|marker| ("Marker", marker))));
         let page = aws.get_lambda(arn, path, &query).await?;
         items.extend(page[member].as_array().into_iter().flatten().cloned());
         marker = optional_text(&page, "NextMarker");

@@ -4,7 +4,9 @@ use std::{path::PathBuf, time::Duration};
 
 use clap::{Args, builder::PossibleValuesParser};
 use serde_json::Value;
-use sluice_model::check::alarm::{COMPARISONS, DIMENSIONS, MISSING_DATA, STATISTICS, metric_names, percentile};
+use sluice_model::check::alarm::{
+    COMPARISONS, DIMENSIONS, FUNCTION_DIMENSIONS, MISSING_DATA, STATISTICS, metric_names, percentile,
+};
 use sluice_proto::{
     admin::PatchOperation,
     model::{Alarm, Document, document},
@@ -37,6 +39,7 @@ pub(crate) const FLAGS: Flags = &[
     ("dimensions[\"NodeId\"]", "--node"),
     ("dimensions[\"VpcLinkId\"]", "--vpc-link"),
     ("dimensions[\"Target\"]", "--target"),
+    ("dimensions[\"FunctionName\"]", "--function"),
     ("dimensions", "--api"),
     ("ApiId", "--api"),
     ("metricName", "--metric-name"),
@@ -63,7 +66,11 @@ pub(crate) struct Fields {
     /// Monitor only this stage; `none` removes the filter
     #[arg(long)]
     stage: Option<String>,
-    /// Monitor only this resource path; `none` removes the filter
+    /// For Lambda's metrics: monitor only this function; `none` monitors all functions
+    #[arg(long, value_name = "NAME")]
+    function: Option<String>,
+    /// Monitor only this resource path or, with --function, this alias or version as NAME:QUALIFIER; `none` removes the
+    /// filter
     #[arg(long, value_name = "PATH")]
     resource: Option<String>,
     /// Monitor only this HTTP method; `none` removes the filter
@@ -176,6 +183,7 @@ impl Fields {
             ("NodeId", unless_none(self.node)),
             ("VpcLinkId", vpc_link),
             ("Target", unless_none(self.target)),
+            ("FunctionName", unless_none(self.function)),
         ];
         let extended_statistic = self.statistic.clone().filter(|text| percentile(text).is_some());
         Ok(Alarm {
@@ -199,7 +207,7 @@ impl Fields {
         })
     }
 
-    /// Removes the dimensions that are set to `none`. Removing the API also removes the dimensions within it.
+    /// Removes the dimensions that are set to `none`. Removing the API or function also removes the dimensions within it.
     fn widened(&self) -> Vec<PatchOperation> {
         let is_none = |value: &Option<String>| value.as_deref() == Some(NONE);
         let flags = [&self.api, &self.stage, &self.resource, &self.method];
@@ -207,7 +215,8 @@ impl Fields {
         let others = [("NodeId", &self.node), ("VpcLinkId", &self.vpc_link), ("Target", &self.target)];
         let lost = of_api.filter(|(_, value)| is_none(&self.api) || is_none(value));
         let lost = lost.chain(others.into_iter().filter(|(_, value)| is_none(value)));
-        lost.map(|(name, _)| remove(format!("dimensions/{name}"))).collect()
+        let of_function = FUNCTION_DIMENSIONS.into_iter().filter(|_| is_none(&self.function));
+        lost.map(|(name, _)| name).chain(of_function).map(|name| remove(format!("dimensions/{name}"))).collect()
     }
 
     /// Returns a patch operation for each given flag.

@@ -1,4 +1,4 @@
-//! The rows of `metrics`: one per interval and API, stage, method, key, data node or target.
+//! The rows of `metrics`: one per interval and API, stage, method, key, data node, target or function.
 //!
 //! Metrics and statistics have their CloudWatch names. Latencies are in milliseconds.
 
@@ -90,6 +90,24 @@ const TIMES: [(Stat, Column, Column); 9] = [
         column("INTEGRATION P99.9 MS", "IntegrationLatency.p99.9").secondary(),
     ),
 ];
+const FUNCTION_COUNTS: [Column; 4] = [
+    column("INVOCATIONS", "Invocations"),
+    column("ERRORS", "Errors"),
+    column("THROTTLES", "Throttles"),
+    column("CONCURRENT", "ConcurrentExecutions"),
+];
+const FUNCTION_STATISTICS: [(Stat, Column); 10] = [
+    (Stat::Rate, column("PER SECOND", "Rate")),
+    (Stat::Avg, column("AVG MS", "Duration.Average")),
+    (Stat::Min, column("MIN MS", "Duration.Minimum")),
+    (Stat::Max, column("MAX MS", "Duration.Maximum")),
+    (Stat::P50, column("P50 MS", "Duration.p50")),
+    (Stat::P75, column("P75 MS", "Duration.p75")),
+    (Stat::P90, column("P90 MS", "Duration.p90")),
+    (Stat::P95, column("P95 MS", "Duration.p95")),
+    (Stat::P99, column("P99 MS", "Duration.p99")),
+    (Stat::P999, column("P99.9 MS", "Duration.p99.9")),
+];
 const FIGURES: [Column; 3] = [
     column("CONNECTIONS", "node.connections"),
     column("CPU %", "node.cpuPercent"),
@@ -149,6 +167,8 @@ impl Lines {
                 ("webAcl", Some(&metric.web_acl)),
                 ("rule", Some(&metric.waf_rule)),
                 ("groupRule", Some(&metric.waf_group_rule)),
+                ("functionName", Some(&metric.function_name)),
+                ("executedVersion", Some(&metric.executed_version)),
                 ("name", name),
                 ("stage", Some(&metric.stage)),
                 ("method", Some(&metric.method)),
@@ -164,6 +184,7 @@ impl Lines {
                 let mut item = whose.clone();
                 item.extend(match request.by() {
                     By::WafRule => waf_fields(point),
+                    by if groups_functions(by) => function_fields(point, seconds_of(request, point), &percentiles),
                     _ => point_fields(point, seconds_of(request, point), &percentiles),
                 });
                 items.push(Value::Object(item));
@@ -201,11 +222,34 @@ fn columns(request: &GetMetricsRequest, stats: &[Stat]) -> Vec<Column> {
             ]);
         }
         By::WafRule => return [&columns[..], &WAF_RULES[..]].concat(),
+        By::Function | By::FunctionVersion | By::AllFunctions => {
+            return [columns, function_columns(by, stats)].concat();
+        }
         By::Nothing | By::Api | By::Stage => {}
     }
     columns.extend(stats.iter().flat_map(|stat| stat.columns()));
     if by == By::Node {
         columns.extend(FIGURES);
+    }
+    columns
+}
+
+/// Returns whether a grouping selects invocations instead of requests.
+pub(super) fn groups_functions(by: By) -> bool {
+    matches!(by, By::Function | By::FunctionVersion | By::AllFunctions)
+}
+
+fn function_columns(by: By, stats: &[Stat]) -> Vec<Column> {
+    let mut columns = match by {
+        By::Function => vec![column("FUNCTION", "functionName")],
+        By::FunctionVersion => vec![column("RESOURCE", "resource"), column("VERSION", "executedVersion")],
+        _ => Vec::new(),
+    };
+    for stat in stats {
+        if *stat == Stat::Sum {
+            columns.extend(FUNCTION_COUNTS);
+        }
+        columns.extend(FUNCTION_STATISTICS.iter().filter(|(known, _)| known == stat).map(|(_, column)| *column));
     }
     columns
 }
@@ -226,6 +270,20 @@ fn waf_fields(point: &Point) -> Map<String, Value> {
         ("CountedRequests", point.waf_counted),
     ];
     fields.into_iter().map(|(name, value)| (name.to_owned(), json!(value))).collect()
+}
+
+fn function_fields(point: &Point, seconds: f64, percentiles: &[String]) -> Map<String, Value> {
+    let function = point.function.clone().unwrap_or_default();
+    let fields = [
+        ("timestamp", json!(point.from_ms / 1_000)),
+        ("Invocations", json!(function.invocations)),
+        ("Errors", json!(function.errors)),
+        ("Throttles", json!(function.throttles)),
+        ("ConcurrentExecutions", json!(function.concurrent_executions)),
+        ("Duration", json!(function.duration.map(|duration| latency_json(&duration, percentiles)))),
+        ("Rate", rounded(function.invocations as f64 / seconds)),
+    ];
+    fields.into_iter().map(|(name, value)| (name.to_owned(), value)).collect()
 }
 
 fn point_fields(point: &Point, seconds: f64, percentiles: &[String]) -> Map<String, Value> {

@@ -62,7 +62,6 @@ final class Contexts implements InvocationHandler {
     /** Writes one log entry. The arguments are a message and, optionally, its level. */
     private static void log(Object[] arguments) {
         String message = arguments[0] instanceof byte[] ? new String((byte[]) arguments[0], UTF_8) : String.valueOf(arguments[0]);
-        boolean hasLevel = arguments.length > 1 && !String.valueOf(arguments[1]).equals("UNDEFINED");
-        System.out.print((hasLevel ? "[" + arguments[1] + "] " : "") + message + (message.endsWith("\n") ? "" : "\n"));
+        Log.write(arguments.length > 1 ? String.valueOf(arguments[1]) : "UNDEFINED", message);
     }
 }

@@ -50,7 +50,8 @@ public final class Main {
         }
         while (true) {
             Response event = call("GET", "invocation/next", new byte[0]);
-            String path = "invocation/" + event.headers.get(Contexts.REQUEST_ID);
+            Log.requestId = event.headers.get(Contexts.REQUEST_ID);
+            String path = "invocation/" + Log.requestId;
             System.setProperty("com.amazonaws.xray.traceHeader", event.headers.getOrDefault(Contexts.TRACE_ID, ""));
             try {
                 call("POST", path + "/response", handler.invoke(event.headers, event.body));
@@ -81,7 +82,7 @@ public final class Main {
 
     /** Logs an error and returns it in Lambda's format. */
     private static byte[] report(Throwable error) {
-        unwrap(error).printStackTrace();
+        Log.error(unwrap(error));
         return JsonWriter.toBytes(describe(unwrap(error), 10));
     }
 

@@ -1,0 +1,101 @@
+//! Management grants for the functions of an IAM role.
+//!
+//! Data nodes assert which function calls, and the role's owner controls the function's code. A grant is therefore limited to that
+//! owner's team, and is never `admin`. While it exists, only an admin can change the role or its policies, or give it to a function.
+
+use std::collections::BTreeSet;
+
+use sluice_identity::OperatorRole;
+use sluice_model::{check::iam::is_name, function::role_name};
+use sluice_plan::{
+    StateView,
+    document::read,
+    error::{AdminError, Reason, describe_row},
+};
+use sluice_proto::{
+    model::{Function, IamRole},
+    raft::{ManagementGrant, RowChange, Table, row_change},
+};
+
+/// The start of a grant's ID. No access key ID has a colon.
+const ID_PREFIX: &str = "role:";
+
+/// Returns the ID of a role's grant, which takes the place of an access key ID.
+pub(crate) fn grant_id(role: &str) -> String {
+    format!("{ID_PREFIX}{role}")
+}
+
+pub(super) fn is_grant_id(id: &str) -> bool {
+    id.strip_prefix(ID_PREFIX).is_some_and(is_name)
+}
+
+/// Returns whether the role of `grant` is still the same one, with the same owner.
+pub(crate) fn is_current(view: &StateView, grant: &ManagementGrant) -> bool {
+    let role = read::by_id::<IamRole>(view, &grant.function_role);
+    role.is_some_and(|role| grant.key_fingerprint == role.role_id.unwrap_or_default())
+        && view.ownership(Table::IamRole, &grant.function_role).team == grant.team
+}
+
+/// Returns the name of the role with which a version of `function` runs. Any version that is not published counts as `$LATEST`.
+pub(crate) fn role_of_version<'a>(function: &'a Function, version: &str) -> Option<&'a str> {
+    match function.versions.get(version) {
+        Some(published) => published.lambda_settings.as_ref()?.role.as_deref()?.rsplit('/').next(),
+        None => role_name(function),
+    }
+}
+
+fn all_roles(function: &Function) -> BTreeSet<&str> {
+    let published = function.versions.keys().filter_map(|version| role_of_version(function, version));
+    published.chain(role_name(function)).collect()
+}
+
+/// Checks that only admins change granted roles. If an admin deletes one, appends the grant's revocation to `rows`.
+pub(super) fn protect(
+    view: &StateView,
+    caller: Option<OperatorRole>,
+    rows: &mut Vec<RowChange>,
+) -> Result<(), AdminError> {
+    let (is_admin, mut revocations) = (caller == Some(OperatorRole::Admin), Vec::new());
+    for change in rows.iter() {
+        let (row, document) = match &change.kind {
+            Some(row_change::Kind::Put(put)) => (put.row.as_ref(), Some(&*put.document)),
+            Some(row_change::Kind::Delete(delete)) => (delete.row.as_ref(), None),
+            _ => continue,
+        };
+        let Some((row, id)) = row.and_then(|row| Some((row, row.key.first()?))) else { continue };
+        let (verb, grant) = match (row.table(), document) {
+            (Table::IamRole, _) => ("change", super::find(view, &grant_id(id))),
+            (Table::IamPolicy, _) if !is_admin => ("change", grant_with_policy(view, id)),
+            (Table::Function, Some(document)) if !is_admin => {
+                ("give this role to", grant_of_added_role(view, id, document))
+            }
+            _ => continue,
+        };
+        let Some(grant) = grant else { continue };
+        if !is_admin {
+            let message = format!(
+                "the functions of role {} may manage the cluster (it has a management grant), so only an admin can {verb} {}",
+                grant.function_role,
+                describe_row(row)
+            );
+            return Err(AdminError::new(Reason::Denied, message));
+        }
+        revocations.extend(document.is_none().then(|| super::revocation(&grant.access_key_id)));
+    }
+    rows.extend(revocations);
+    Ok(())
+}
+
+fn grant_with_policy(view: &StateView, policy: &str) -> Option<ManagementGrant> {
+    super::all(view).into_iter().filter(|grant| !grant.function_role.is_empty()).find(|grant| {
+        read::by_id::<IamRole>(view, &grant.function_role)
+            .is_some_and(|role| role.attached_policies.iter().any(|name| name == policy))
+    })
+}
+
+/// Returns the grant of a role that the function `name` does not have yet, but has in `document`.
+fn grant_of_added_role(view: &StateView, name: &str, document: &[u8]) -> Option<ManagementGrant> {
+    let (old, new) =
+        (read::by_id::<Function>(view, name).unwrap_or_default(), read::decode::<Function>(Table::Function, document)?);
+    all_roles(&new).difference(&all_roles(&old)).find_map(|role| super::find(view, &grant_id(role)))
+}

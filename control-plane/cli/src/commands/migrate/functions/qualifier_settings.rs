@@ -1,0 +1,94 @@
+//! Copies the asynchronous invocation settings and the provisioned concurrency of a function, its versions and its aliases.
+
+use std::collections::BTreeMap;
+
+use serde_json::Value;
+use sluice_model::{
+    function::{LATEST, qualifier_settings::has_qualifier},
+    limits::FUNCTION_PROCESSES,
+};
+use sluice_proto::model::{EventInvokeConfig, Function, ProvisionedConcurrencyConfig};
+
+use super::source::{integer, list_with_query};
+use crate::{
+    commands::migrate::{
+        aws::{AwsClient, DENIED, NOT_FOUND},
+        members::text,
+        report::Item,
+    },
+    error::CliError,
+};
+
+/// Sets the settings of `desired`, which has all of its versions and aliases. Provisioned concurrency that `existing` has remains.
+pub(super) async fn copy(
+    aws: &AwsClient,
+    arn: &str,
+    desired: &mut Function,
+    existing: Option<&Function>,
+    item: &mut Item,
+) -> Result<(), CliError> {
+    let path = ["2019-09-25", "functions", arn, "event-invoke-config", "list"];
+    let mut events = match read(aws, arn, &path, None, "FunctionEventInvokeConfigs", item).await? {
+        Some(objects) => {
+            objects.into_iter().map(|(qualifier, object)| (qualifier, event_config(&object, item))).collect()
+        }
+        None => existing.map(|existing| existing.event_invoke_configs.clone()).unwrap_or_default(),
+    };
+    events.retain(|qualifier, _| has_qualifier(desired, qualifier));
+    let mut provisioned = existing.map(|existing| existing.provisioned_concurrency_configs.clone()).unwrap_or_default();
+    provisioned.retain(|qualifier, _| has_qualifier(desired, qualifier));
+    let path = ["2019-09-30", "functions", arn, "provisioned-concurrency"];
+    let objects = read(aws, arn, &path, Some(("List", "ALL")), "ProvisionedConcurrencyConfigs", item).await?;
+    for (qualifier, object) in objects.into_iter().flatten() {
+        let count =
+            integer(&object["RequestedProvisionedConcurrentExecutions"]).unwrap_or(0).min(*FUNCTION_PROCESSES.end());
+        if count > 0 && has_qualifier(desired, &qualifier) && !provisioned.contains_key(&qualifier) {
+            let message = format!("every data node starts the {count} provisioned processes of {qualifier}");
+            item.warn(
+                "provisioned-per-node",
+                message,
+                "lower the number with `aws lambda put-provisioned-concurrency-config`",
+            );
+            let config = ProvisionedConcurrencyConfig { provisioned_concurrent_executions: count, last_modified: None };
+            provisioned.insert(qualifier, config);
+        }
+    }
+    (desired.event_invoke_configs, desired.provisioned_concurrency_configs) = (events, provisioned);
+    Ok(())
+}
+
+/// Returns the objects of a list by qualifier. Returns `None` with a warning if the source denies or lacks the operation.
+async fn read(
+    aws: &AwsClient,
+    arn: &str,
+    path: &[&str],
+    parameter: Option<(&str, &str)>,
+    member: &str,
+    item: &mut Item,
+) -> Result<Option<BTreeMap<String, Value>>, CliError> {
+    let qualifier = |object: &Value| text(object, "FunctionArn").split(':').nth(7).unwrap_or(LATEST).to_owned();
+    match list_with_query(aws, arn, path, parameter, member).await {
+        Ok(objects) => Ok(Some(objects.into_iter().map(|object| (qualifier(&object), object)).collect())),
+        Err(error) if error.code == DENIED || error.code == NOT_FOUND => {
+            let message = format!("the function's {member} are not copied: {}", error.message);
+            item.warn("setting-not-copied", message, format!("allow lambda:List{member}"));
+            Ok(None)
+        }
+        Err(error) => Err(error),
+    }
+}
+
+fn event_config(object: &Value, item: &mut Item) -> EventInvokeConfig {
+    if ["OnSuccess", "OnFailure"]
+        .iter()
+        .any(|outcome| !text(&object["DestinationConfig"][*outcome], "Destination").is_empty())
+    {
+        let message = format!("the destinations of {} are not copied", text(object, "FunctionArn"));
+        item.warn("setting-not-copied", message, "send the result from the handler");
+    }
+    EventInvokeConfig {
+        maximum_retry_attempts: integer(&object["MaximumRetryAttempts"]),
+        maximum_event_age_in_seconds: integer(&object["MaximumEventAgeInSeconds"]),
+        last_modified: None,
+    }
+}

@@ -1,0 +1,62 @@
+//! Admits the batches of event source mappings, and passes their calls to the process pools.
+
+use std::sync::Arc;
+use std::time::Instant;
+
+use sluice_pipeline::SnapshotSource;
+use tokio_util::task::AbortOnDropHandle;
+
+use super::Host;
+use crate::pool::Pool;
+use crate::queues::QueuePolling;
+use crate::queues::admission::{HostRequest, TicketRequest};
+
+/// A function with this many waiting calls gets no further batch. This also limits how many processes start at once for a backlog.
+const WAITING_CALLS_MAX: usize = 4;
+
+impl Host {
+    /// Makes the node poll the queues of event source mappings. This needs [`Self::with_role_keys`].
+    #[must_use]
+    pub fn with_queue_polling(mut self, polling: QueuePolling) -> Self {
+        self.queue_polling = Some(polling);
+        self
+    }
+
+    pub(super) fn start_pollers(&mut self, source: &Arc<dyn SnapshotSource>) -> Option<AbortOnDropHandle<()>> {
+        let (polling, keys) = self.queue_polling.take().zip(self.environment.role_keys.clone())?;
+        let (requests, telemetry) = (self.batches.sender.clone(), (self.logs(), self.metrics()));
+        Some(polling.start(Arc::clone(source), keys, requests, self.backlog(), telemetry, self.health.clone()))
+    }
+
+    /// Handles a poller's request, if any, and reconsiders the pollers that wait.
+    pub(super) fn serve_pollers(&mut self, request: Option<HostRequest>, source: &dyn SnapshotSource) {
+        match request {
+            Some(HostRequest::Invoke(call, team, _reservation)) => return self.take(*call, team, source),
+            Some(HostRequest::Admit(request)) => self.batches.waiting.push(request),
+            None => {}
+        }
+        self.follow_teams(source);
+        for request in self.batches.take_waiting() {
+            if self.admits_batch(&request) {
+                self.batches.issue(request);
+            } else {
+                self.batches.waiting.push(request);
+            }
+        }
+    }
+
+    fn admits_batch(&mut self, request: &TicketRequest) -> bool {
+        let now = Instant::now();
+        let Some(wanting) = self.pools.get(&request.function).filter(|pool| !pool.is_disabled()) else { return false };
+        let batches = |pool: &Pool| self.batches.batches(&pool.installed.function.digest);
+        let reservations = |pool: &Pool| self.batches.reservations(&pool.installed.function.digest);
+        let pools = self.pools.values().filter(|pool| !pool.is_empty() || pool.set_aside() > 0 || batches(pool) > 0);
+        let pools: Vec<_> = pools.collect();
+        let has_process = request.has_messages
+            || (!wanting.rests(now)
+                && wanting.waiting_calls() < WAITING_CALLS_MAX
+                && wanting.archives().all(|archive| self.archives.demand(archive, now))
+                && self.capacity.has_process(&pools, wanting, &reservations));
+        has_process && self.capacity.admits_batch(&pools, wanting, &batches)
+    }
+}

@@ -1,0 +1,149 @@
+//! Handles the pools that cannot start a process at once: measures their progress, evicts idle processes, and moves busy ones to them.
+
+use std::collections::HashSet;
+use std::time::{Duration, Instant};
+
+use sluice_model::{Digest, function::qualifier_settings::PROVISIONING_REPORTS_MAX};
+use sluice_proto::admin::Provisioning;
+
+use super::Host;
+use super::capacity::{Admission, have_same_owner};
+use crate::pool::{Limit, Pool};
+
+/// How long a pool's progress is measured before further processes start.
+const MEASURING_INTERVAL: Duration = Duration::from_millis(50);
+
+/// The pools whose calls wait. A pool may have stopped waiting since it was added.
+#[derive(Debug, Default)]
+pub(super) struct WaitingPools {
+    /// The pools that wait for another function's process to become idle or exit.
+    pub(super) blocked: HashSet<Digest>,
+    measured: HashSet<Digest>,
+    pub(super) measured_until: Option<Instant>,
+}
+
+impl Host {
+    /// Limits the sum of the processes' memory sizes, so that they cannot get the whole node killed.
+    #[must_use]
+    pub fn with_memory_limit(mut self, bytes: Option<u64>) -> Self {
+        self.capacity.memory_bytes_max = bytes;
+        self
+    }
+
+    /// Returns the pools that matter to the node's limits.
+    fn active_pools(&self) -> Vec<&Pool> {
+        self.pools.values().filter(|pool| !pool.is_empty() || pool.set_aside() > 0).collect()
+    }
+
+    fn is_process_stopping(&self) -> bool {
+        self.pools.values().any(|pool| pool.stopping > 0)
+    }
+
+    /// Returns whether a function can start a process now. If not, it is reconsidered when a process becomes idle or exits.
+    pub(super) fn acquire_capacity(&mut self, digest: Digest, now: Instant) -> bool {
+        let Some(wanting) = self.pools.get(&digest) else { return false };
+        let (limit, victim) = match self.capacity.admit(&self.active_pools(), wanting) {
+            Admission::Admitted => return true,
+            Admission::Denied(limit) => (limit, None),
+            Admission::AfterEviction(limit) => (limit, self.find_victim(wanting, limit)),
+        };
+        if let Some(victim) = victim.and_then(|victim| self.pools.get_mut(&victim)) {
+            victim.end_one();
+        }
+        if limit != Limit::Team {
+            self.crowded.increment(1);
+        }
+        self.pools.entry(digest).and_modify(|pool| pool.block(limit, now));
+        self.waiting.blocked.insert(digest);
+        false
+    }
+
+    /// Returns the pool with the longest-idle process under `limit`, unless a process is already stopping. Provisioned ones go last.
+    fn find_victim(&self, wanting: &Pool, limit: Limit) -> Option<Digest> {
+        let idle = self.pools.iter().filter(|(_, pool)| {
+            let is_under_limit = limit != Limit::Team || have_same_owner(pool, wanting);
+            pool.idle_since().is_some() && is_under_limit && (pool.spare_idle() > 0 || wanting.is_starving())
+        });
+        let victim = idle.min_by_key(|(_, pool)| (pool.spare_idle() == 0, pool.idle_since()));
+        victim.map(|(digest, _)| *digest).filter(|_| !self.is_process_stopping())
+    }
+
+    /// Handles a pool that wants no process now. If calls still wait, it has reached its reservation or its progress is measured.
+    pub(super) fn defer_growth(&mut self, digest: Digest, now: Instant) {
+        let Some(pool) = self.pools.get_mut(&digest) else { return };
+        if pool.is_called() && pool.is_at_reservation() {
+            return pool.block(Limit::Reservation, now);
+        }
+        pool.unblock();
+        if pool.is_called() && self.waiting.measured.insert(digest) {
+            pool.begin_measurement();
+            self.waiting.measured_until.get_or_insert(now + MEASURING_INTERVAL);
+        }
+    }
+
+    /// Starts the processes that the measured pools turn out to need.
+    pub(super) fn end_measurements(&mut self) {
+        self.waiting.measured_until = None;
+        for digest in std::mem::take(&mut self.waiting.measured) {
+            self.pools.entry(digest).and_modify(Pool::end_measurement);
+            self.start_wanted(digest);
+        }
+    }
+
+    /// Offers the capacity that a process of `freed` has released to the blocked pools, and to that pool itself.
+    pub(super) fn unblock_pools(&mut self, freed: Digest, now: Instant) {
+        let mut pools: Vec<_> = self.waiting.blocked.drain().filter(|digest| *digest != freed).chain([freed]).collect();
+        pools.sort_by_key(|digest| self.pools.get(digest).map(|pool| pool.turn(now)));
+        pools.into_iter().for_each(|digest| self.start_wanted(digest));
+    }
+
+    /// Decides whether a process stops after its call, so that another function can start one or a lowered limit applies.
+    pub(super) fn must_yield(&mut self, digest: Digest, now: Instant) -> bool {
+        if self.pools.get_mut(&digest).is_some_and(Pool::returns_borrowed) {
+            return true;
+        }
+        let Some(donor) = self.pools.get(&digest) else { return false };
+        if donor.team.as_ref().is_some_and(|team| self.is_above_limit(team)) {
+            return true;
+        }
+        let claims = |wanting: &Pool| {
+            wanting.may_claim(now)
+                && !self.is_process_stopping()
+                && self.capacity.is_owed(&self.active_pools(), wanting, donor)
+        };
+        let mut others = self.waiting.blocked.iter().copied().filter(|other| *other != digest);
+        let Some(claimant) = others.find(|other| self.pools.get(other).is_some_and(claims)) else { return false };
+        self.pools.entry(claimant).and_modify(|pool| pool.record_claim(now));
+        true
+    }
+
+    /// Throttles the calls from other functions that make no progress, so that callers cannot deadlock the node. Call this once a second.
+    pub(super) fn check_stalls(&mut self) {
+        for pool in self.pools.values_mut() {
+            if let Some(limit) = pool.check_stall() {
+                let message = format!("calls from other functions were throttled: {}", limit.cause());
+                self.logs.write(pool.name(), "", &message);
+            }
+        }
+    }
+
+    /// Returns the state of the provisioned processes, for the node's health.
+    pub(super) fn provisioning(&self, now: Instant) -> Vec<Provisioning> {
+        let number = |count: usize| i32::try_from(count).unwrap_or(i32::MAX);
+        let states = self.pools.values().filter(|pool| pool.provisioned() > 0).map(|pool| {
+            let (ready, error) = pool.provisioning(now);
+            Provisioning {
+                function_name: pool.name().to_owned(),
+                version: pool.installed.function.version.to_string(),
+                requested: number(pool.provisioned()),
+                ready: number(ready),
+                error: error.unwrap_or_default().to_owned(),
+            }
+        });
+        let mut states: Vec<_> = states.collect();
+        // Incomplete ones come first, because a version that a full list omits counts as ready.
+        states.sort_by_cached_key(|one| (one.ready == one.requested, one.function_name.clone(), one.version.clone()));
+        states.truncate(PROVISIONING_REPORTS_MAX);
+        states
+    }
+}

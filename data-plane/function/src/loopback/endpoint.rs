@@ -1,0 +1,184 @@
+//! Listens on loopback, and identifies the calling function by the secret in its URL.
+//!
+//! A URL is `/NAME/VERSION/SECRET`. It is valid only on this node, and only while the version exists with the same role and owner.
+
+use std::convert::Infallible;
+use std::net::{Ipv4Addr, SocketAddr};
+use std::sync::Arc;
+use std::time::Duration;
+use std::{fmt, io};
+
+use bytes::Bytes;
+use futures_util::future::BoxFuture;
+use http::{Request, Response, request::Parts};
+use http_body_util::Full;
+use hyper::{body::Incoming, server::conn::http1, service::service_fn};
+use hyper_util::rt::TokioIo;
+use ring::hmac;
+use sluice_compile::{LocalFunction, Snapshot};
+use sluice_http_client::cluster_ports::LoopbackPortGuard;
+use sluice_model::function::{LATEST, role_name};
+use sluice_pipeline::{Served, SnapshotSource};
+use sluice_proto::raft::Table;
+use tokio::{net::TcpListener, task::JoinSet};
+use tokio_util::sync::CancellationToken;
+
+use super::call::CallError;
+
+/// The maximum number of concurrent HTTP connections. Further connections wait.
+const CONNECTIONS_MAX: usize = 8_192;
+const ACCEPT_BACKOFF: Duration = Duration::from_millis(50);
+/// Stands for `$LATEST`, which SDKs would escape in different ways.
+const LATEST_SEGMENT: &str = "latest";
+/// The path at which every call fails because the function has no credential.
+const NO_CREDENTIAL_PATH: &str = "/.no-credential";
+
+/// A request of an identified function.
+#[non_exhaustive]
+pub struct LoopbackCall {
+    /// The configuration in which the function was found.
+    pub served: Served,
+    /// The calling function.
+    pub function: Arc<LocalFunction>,
+    /// The path after the function's URL and the service's prefix.
+    pub path: String,
+    /// The request's head.
+    pub head: Parts,
+    /// The request's body.
+    pub body: Incoming,
+}
+
+/// Serves a part of the loopback endpoint.
+pub trait LoopbackService: Send + Sync {
+    /// Returns the start of the paths that it serves, after the function's URL.
+    fn prefix(&self) -> &'static str;
+
+    /// Handles a call.
+    fn respond(&self, call: LoopbackCall) -> BoxFuture<'_, Response<Bytes>>;
+}
+
+/// Issues and verifies the URLs of functions.
+pub struct LoopbackEndpoint {
+    source: Arc<dyn SnapshotSource>,
+    address: SocketAddr,
+    /// The in-memory key from which the secrets are derived.
+    key: hmac::Key,
+}
+
+impl fmt::Debug for LoopbackEndpoint {
+    fn fmt(&self, formatter: &mut fmt::Formatter<'_>) -> fmt::Result {
+        formatter.debug_struct("LoopbackEndpoint").field("address", &self.address).finish_non_exhaustive()
+    }
+}
+
+impl LoopbackEndpoint {
+    /// Returns the URL of a function.
+    pub fn url(&self, snapshot: &Snapshot, function: &LocalFunction) -> String {
+        let secret = hex::encode(hmac::sign(&self.key, &subject(snapshot, function)));
+        let version = if &*function.version == LATEST { LATEST_SEGMENT } else { &*function.version };
+        format!("http://{}/{}/{version}/{secret}", self.address, function.document.function_name)
+    }
+
+    /// Returns a URL that rejects every call. It has no secret, because SDKs put it into presigned URLs.
+    pub(super) fn no_credential_url(&self) -> String {
+        format!("http://{}{NO_CREDENTIAL_PATH}", self.address)
+    }
+
+    pub(super) fn served(&self) -> Option<Served> {
+        self.source.load()
+    }
+
+    /// Returns the function whose URL starts `path`, and the rest of the path.
+    fn authenticate<'a>(&self, snapshot: &Snapshot, path: &'a str) -> Option<(Arc<LocalFunction>, &'a str)> {
+        let (name, rest) = path.strip_prefix('/')?.split_once('/')?;
+        let (version, rest) = rest.split_once('/')?;
+        let (secret, rest) = rest.split_at(rest.find('/')?);
+        let function = snapshot.function_version(name, if version == LATEST_SEGMENT { LATEST } else { version })?;
+        hmac::verify(&self.key, &subject(snapshot, &function), &hex::decode(secret).ok()?).ok()?;
+        Some((function, rest))
+    }
+
+    async fn respond(&self, services: &[Arc<dyn LoopbackService>], request: Request<Incoming>) -> Response<Bytes> {
+        let (head, body) = request.into_parts();
+        if head.uri.path().starts_with(NO_CREDENTIAL_PATH) {
+            return CallError::no_credential().into_response(&head.headers);
+        }
+        let found = self.served().and_then(|served| {
+            let (function, rest) = self.authenticate(&served.snapshot, head.uri.path())?;
+            let (service, path) =
+                services.iter().find_map(|service| Some((service, rest.strip_prefix(service.prefix())?)))?;
+            Some((service, served, function, path.to_owned()))
+        });
+        let Some((service, served, function, path)) = found else {
+            let message = "This URL is not valid. It may belong to a function that was deleted, or that has another role or owner now";
+            return CallError::denied(message).into_response(&head.headers);
+        };
+        service.respond(LoopbackCall { served, function, path, head, body }).await
+    }
+}
+
+/// Returns the text that a function's secret authenticates.
+fn subject(snapshot: &Snapshot, function: &LocalFunction) -> Vec<u8> {
+    let (name, role) = (&function.document.function_name, role_name(&function.document).unwrap_or_default());
+    format!("{}\n{name}\n{}\n{role}", snapshot.teams.owner_id(Table::Function, name), function.version).into_bytes()
+}
+
+/// The bound port of the loopback endpoint. Teams' integrations cannot connect to it.
+#[derive(Debug)]
+pub struct LoopbackListener {
+    endpoint: Arc<LoopbackEndpoint>,
+    listener: TcpListener,
+    _excluded: LoopbackPortGuard,
+}
+
+impl LoopbackListener {
+    /// Binds a free port, for the functions in `source`. Must be called within a tokio runtime.
+    ///
+    /// # Errors
+    /// The port cannot be bound.
+    pub fn bind(source: Arc<dyn SnapshotSource>) -> io::Result<Self> {
+        let listener = std::net::TcpListener::bind((Ipv4Addr::LOCALHOST, 0))?;
+        listener.set_nonblocking(true)?;
+        let (address, key) = (listener.local_addr()?, hmac::Key::new(hmac::HMAC_SHA256, &rand::random::<[u8; 32]>()));
+        let endpoint = Arc::new(LoopbackEndpoint { source, address, key });
+        Ok(Self {
+            endpoint,
+            listener: TcpListener::from_std(listener)?,
+            _excluded: LoopbackPortGuard::new(address.port()),
+        })
+    }
+
+    /// Returns the issuer of the functions' URLs.
+    pub fn endpoint(&self) -> Arc<LoopbackEndpoint> {
+        Arc::clone(&self.endpoint)
+    }
+
+    /// Passes each call to the first of `services` whose prefix matches, until `stop`.
+    pub async fn serve(self, services: Arc<[Arc<dyn LoopbackService>]>, stop: CancellationToken) {
+        let mut connections = JoinSet::new();
+        loop {
+            // All branches are cancel-safe.
+            let accepted = tokio::select! {
+                accepted = self.listener.accept(), if connections.len() < CONNECTIONS_MAX => accepted,
+                Some(_) = connections.join_next() => continue,
+                () = stop.cancelled() => return,
+            };
+            let Ok((socket, _)) = accepted else {
+                tokio::time::sleep(ACCEPT_BACKOFF).await;
+                continue;
+            };
+            drop(socket.set_nodelay(true));
+            let (endpoint, services) = (self.endpoint(), Arc::clone(&services));
+            let service = service_fn(move |request| respond(Arc::clone(&endpoint), Arc::clone(&services), request));
+            connections.spawn(http1::Builder::new().serve_connection(TokioIo::new(socket), service));
+        }
+    }
+}
+
+fn respond(
+    endpoint: Arc<LoopbackEndpoint>,
+    services: Arc<[Arc<dyn LoopbackService>]>,
+    request: Request<Incoming>,
+) -> BoxFuture<'static, Result<Response<Full<Bytes>>, Infallible>> {
+    Box::pin(async move { Ok(endpoint.respond(&services, request).await.map(Full::new)) })
+}

@@ -1,0 +1,65 @@
+//! Parses the URL and headers of a function's call. It has no dependency on the node, so that it can be fuzzed.
+
+use percent_encoding::percent_decode_str;
+
+/// The field of the trace header that counts a chain of invocations. AWS's SDKs pass that header on from an event to their calls.
+const DEPTH_FIELD: &str = "Lineage=";
+
+/// Splits a path at its first `N - 1` slashes. A missing part is empty.
+pub(crate) fn split_path<const N: usize>(path: &str) -> [&str; N] {
+    let mut parts = path.splitn(N, '/');
+    [(); N].map(|()| parts.next().unwrap_or_default())
+}
+
+/// The credential scope of a SigV4 signature.
+#[derive(Debug, PartialEq, Eq)]
+pub(crate) struct SignatureScope<'a> {
+    pub(crate) access_key_id: &'a str,
+    pub(crate) region: &'a str,
+    pub(crate) service: &'a str,
+}
+
+impl<'a> SignatureScope<'a> {
+    /// Reads `Credential=KEY/DATE/REGION/SERVICE/aws4_request` from the value of `Authorization`.
+    pub(crate) fn parse(authorization: &'a str) -> Option<Self> {
+        let mut parts = authorization.split_once("Credential=")?.1.split([',', ' ']).next()?.rsplitn(5, '/');
+        Some(Self { service: parts.nth(1)?, region: parts.next()?, access_key_id: parts.nth(1)? })
+    }
+}
+
+/// The function that an `Invoke` request names. As for integrations, the region and account of an ARN are ignored.
+#[derive(Debug, PartialEq, Eq)]
+pub(crate) struct InvokeTarget {
+    pub(crate) name: String,
+    pub(crate) qualifier: Option<String>,
+    /// Whether the name and the query have different qualifiers.
+    pub(crate) is_ambiguous: bool,
+}
+
+impl InvokeTarget {
+    /// Parses a path and query. Returns `None` for another operation.
+    pub(crate) fn parse(target: &str) -> Option<Self> {
+        let decode = |text: &str| percent_decode_str(text).decode_utf8_lossy().into_owned();
+        let (path, query) = target.split_once('?').unwrap_or((target, ""));
+        let function =
+            decode(path.strip_prefix("/2015-03-31/functions/")?.trim_end_matches('/').strip_suffix("/invocations")?);
+        let mut parts =
+            function.split_once(":function:").map_or(&*function, |(_, name)| name).splitn(2, ':').map(str::to_owned);
+        let (name, in_name) = (parts.next()?, parts.next());
+        let in_query = query.split('&').find_map(|pair| pair.strip_prefix("Qualifier=")).map(decode);
+        let is_ambiguous = in_name.is_some() && in_query.is_some() && in_name != in_query;
+        Some(Self { name, qualifier: in_name.or(in_query), is_ambiguous })
+    }
+}
+
+/// Returns a callee's position in the chain of invocations, and its trace header, given the caller's.
+pub(crate) fn extend_chain(trace_id: &str) -> (u32, String) {
+    let depth = trace_id
+        .split(';')
+        .find_map(|field| field.strip_prefix(DEPTH_FIELD)?.parse().ok())
+        .unwrap_or(1_u32)
+        .saturating_add(1);
+    let field = format!("{DEPTH_FIELD}{depth}");
+    let others = trace_id.split(';').filter(|field| !field.is_empty() && !field.starts_with(DEPTH_FIELD));
+    (depth, others.chain([&*field]).collect::<Vec<_>>().join(";"))
+}

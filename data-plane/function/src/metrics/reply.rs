@@ -1,0 +1,89 @@
+//! The channel for a call's outcome, which also counts the call.
+
+use std::sync::{Arc, Mutex};
+use std::time::Instant;
+
+use sluice_compile::{CompiledTeam, LocalFunction};
+use sluice_pipeline::{LocalEvent, Outcome};
+use tokio::sync::oneshot;
+
+use super::registry::{Dimensions, Ending, Registry};
+use super::{FunctionMetrics, lock};
+
+/// Sends a call's outcome to its caller.
+#[derive(Debug)]
+pub(crate) struct Reply {
+    sender: oneshot::Sender<Outcome>,
+    meter: Meter,
+}
+
+/// Counts a call when it is dropped.
+#[derive(Debug)]
+struct Meter {
+    registry: Arc<Mutex<Registry>>,
+    call: Dimensions,
+    /// When a process received the call.
+    started: Option<Instant>,
+    ending: Option<Ending>,
+}
+
+impl FunctionMetrics {
+    /// Creates the channel for a call of `team`'s `function`.
+    pub(crate) fn channel(
+        &self,
+        function: &Arc<LocalFunction>,
+        team: Option<&CompiledTeam>,
+        event: &LocalEvent,
+    ) -> (Reply, oneshot::Receiver<Outcome>) {
+        let (sender, receiver) = oneshot::channel();
+        let team_id = team.map(|team| team.id.clone());
+        let call = Dimensions { function: Arc::clone(function), qualifier: event.qualifier.clone(), team_id };
+        (Reply { sender, meter: Meter { registry: Arc::clone(&self.0), call, started: None, ending: None } }, receiver)
+    }
+}
+
+impl Reply {
+    /// Records that a process has received the call.
+    pub(crate) fn start(&mut self) {
+        if self.meter.started.replace(Instant::now()).is_none() {
+            lock(&self.meter.registry).start(&self.meter.call);
+        }
+    }
+
+    /// Records that the process ended without reading the call, which therefore waits again.
+    pub(crate) fn requeue(&mut self) {
+        if self.meter.started.take().is_some() {
+            lock(&self.meter.registry).stop(&self.meter.call);
+        }
+    }
+
+    /// Returns whether the caller has stopped waiting.
+    pub(crate) fn is_closed(&self) -> bool {
+        self.sender.is_closed()
+    }
+
+    /// Counts the call and sends its outcome. Returns the outcome if the caller has stopped waiting.
+    pub(crate) fn send(self, outcome: Outcome) -> Result<(), Outcome> {
+        let Self { sender, mut meter } = self;
+        meter.ending = Some(match outcome {
+            Outcome::Returned(_) => Ending::Succeeded,
+            Outcome::Failed(_) => Ending::Failed,
+            Outcome::Throttled => Ending::Throttled,
+        });
+        drop(meter);
+        sender.send(outcome)
+    }
+}
+
+impl Drop for Meter {
+    fn drop(&mut self) {
+        // A call that has started lacks an outcome if its caller has abandoned a response stream.
+        let Some(ending) = self.ending.or(self.started.map(|_| Ending::Succeeded)) else { return };
+        let duration = self.started.map(|started| started.elapsed());
+        let mut registry = lock(&self.registry);
+        if duration.is_some() {
+            registry.stop(&self.call);
+        }
+        registry.count(&self.call, ending, duration);
+    }
+}

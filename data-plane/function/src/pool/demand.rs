@@ -1,0 +1,241 @@
+//! Decides when a pool wants another process, and records the limit that denies it one.
+//!
+//! The first few processes start as soon as calls wait. Further ones start only at the end of a measuring interval, for the calls that the
+//! existing processes would not reach soon. A burst of short calls thus needs few processes, while slow calls triple them with each start.
+
+use std::time::{Duration, Instant};
+
+use sluice_compile::LocalFunction;
+use sluice_model::function::LATEST;
+use sluice_pipeline::Outcome;
+
+use super::{Call, Pool};
+
+/// The number of processes that start without a measurement.
+const IMMEDIATE_PROCESSES: usize = 4;
+/// No process starts for a call that the existing ones would reach within this many measuring intervals.
+const BACKLOG_INTERVALS: usize = 5;
+/// How long a pool waits for capacity before it takes a process from a busy function.
+const CLAIM_AFTER: Duration = Duration::from_secs(1);
+/// How long provisioned processes wait for capacity before that is an error.
+const PROVISIONING_TIMEOUT: Duration = Duration::from_secs(10);
+/// After this many checks without progress, a nested call may use the capacity that is left free for other functions.
+const STALLS_TO_BORROW: usize = 2;
+/// After this many, it is throttled: its callers may be holding the capacity that it waits for.
+const STALLS_TO_THROTTLE: usize = 4;
+
+/// A limit that prevents a process from starting.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(crate) enum Limit {
+    Reservation,
+    Team,
+    Processes,
+    Memory,
+}
+
+impl Limit {
+    /// Returns a description that names the setting.
+    pub(crate) fn cause(self) -> &'static str {
+        match self {
+            Self::Reservation => "the function has reached its reserved concurrency (--reserved-concurrent-executions)",
+            Self::Team => "the function has its share of the team's process limit (--max-function-processes)",
+            Self::Processes => "the function has its share of the data node's process limit (--limits-functions)",
+            Self::Memory => "the data node's memory limit allows no further process of the function's --memory-size",
+        }
+    }
+}
+
+/// The state behind a pool's demand for processes.
+#[derive(Debug, Default)]
+pub(super) struct Demand {
+    pub(super) provisioned: usize,
+    /// The reserved concurrency that other functions leave free. Only the current `$LATEST` has it, so that it counts once.
+    pub(super) set_aside: usize,
+    /// Calls that have left the queue in this measuring interval.
+    dispatched: usize,
+    /// The number of processes that may start after the last measurement.
+    allowance: usize,
+    blocked: Option<(Limit, Instant)>,
+    /// Consecutive checks at which a nested call was blocked.
+    stalls: usize,
+    /// Processes that were started for stalled nested calls, and that take no other calls.
+    borrowed: usize,
+}
+
+/// Returns the maximum number of processes that a function has reserved.
+pub(crate) fn reservation(function: &LocalFunction) -> Option<usize> {
+    function.document.reserved_concurrent_executions.and_then(|count| usize::try_from(count).ok())
+}
+
+impl Demand {
+    pub(super) fn new(function: &LocalFunction) -> Self {
+        let mut demand = Self::default();
+        demand.configure(function);
+        demand
+    }
+
+    fn configure(&mut self, function: &LocalFunction) {
+        self.provisioned = usize::try_from(function.document.provisioned_concurrent_executions()).unwrap_or(0);
+        self.set_aside = reservation(function).filter(|_| &*function.version == LATEST).unwrap_or(0);
+    }
+
+    pub(super) fn record_start(&mut self) {
+        self.borrowed += usize::from(self.stalls >= STALLS_TO_BORROW);
+        (self.allowance, self.blocked, self.stalls) = (self.allowance.saturating_sub(1), None, 0);
+    }
+
+    pub(super) fn record_dispatch(&mut self) {
+        (self.dispatched, self.stalls) = (self.dispatched.saturating_add(1), 0);
+    }
+
+    pub(super) fn record_idle(&mut self) {
+        self.allowance = 0;
+    }
+}
+
+impl Pool {
+    /// Applies the settings that can change without a restart of the processes.
+    pub(crate) fn configure(&mut self, current: &LocalFunction) {
+        self.demand.configure(current);
+    }
+
+    pub(crate) fn reservation(&self) -> Option<usize> {
+        reservation(&self.installed.function)
+    }
+
+    pub(crate) fn set_aside(&self) -> usize {
+        self.demand.set_aside
+    }
+
+    pub(crate) fn provisioned(&self) -> usize {
+        self.demand.provisioned
+    }
+
+    /// Returns whether the pool should start another process now.
+    pub(crate) fn wants_process(&self, now: Instant) -> bool {
+        let may_grow = self.running < IMMEDIATE_PROCESSES || self.demand.allowance > 0;
+        let is_behind = self.running < self.provisioned() && !self.rests(now);
+        !self.is_at_reservation() && ((self.is_called() && may_grow) || is_behind)
+    }
+
+    pub(crate) fn is_at_reservation(&self) -> bool {
+        self.reservation().is_some_and(|reserved| self.running >= reserved)
+    }
+
+    /// Returns whether there are more waiting calls than starting processes.
+    pub(crate) fn is_called(&self) -> bool {
+        self.waiting.len() > self.starting
+    }
+
+    /// Returns whether a call waits, and the pool has no process at all.
+    pub(crate) fn is_starving(&self) -> bool {
+        self.running == 0 && self.is_called()
+    }
+
+    /// Returns whether the pool's next process is reserved or provisioned.
+    pub(crate) fn has_priority(&self) -> bool {
+        self.reservation().is_some() || self.running < self.provisioned()
+    }
+
+    pub(crate) fn begin_measurement(&mut self) {
+        self.demand.dispatched = 0;
+    }
+
+    /// Ends a measuring interval, and decides how many processes may start.
+    pub(crate) fn end_measurement(&mut self) {
+        let served_soon = self.demand.dispatched.saturating_mul(BACKLOG_INTERVALS);
+        let starting_max = IMMEDIATE_PROCESSES.max(2 * (self.running - self.starting));
+        let wanted = self.waiting.len().saturating_sub(served_soon).min(starting_max);
+        self.demand.allowance = wanted.saturating_sub(self.starting);
+    }
+
+    /// Records the limit that prevents the next process from starting.
+    pub(crate) fn block(&mut self, limit: Limit, now: Instant) {
+        self.demand.blocked = Some((limit, self.demand.blocked.map_or(now, |(_, since)| since)));
+        self.explain_wait(limit.cause());
+    }
+
+    pub(crate) fn unblock(&mut self) {
+        (self.demand.blocked, self.demand.stalls) = (None, 0);
+    }
+
+    pub(crate) fn limit(&self) -> Option<Limit> {
+        self.demand.blocked.map(|(limit, _)| limit)
+    }
+
+    /// Records the cause in the waiting calls. Those in front of a call that has it have it too.
+    pub(crate) fn explain_wait(&self, cause: &'static str) {
+        for call in self.waiting.iter().skip(self.starting).rev() {
+            if !call.wait.set_cause(cause) {
+                break;
+            }
+        }
+    }
+
+    pub(super) fn begin_wait(&self, call: &Call) {
+        call.wait.begin();
+        if let Some(limit) = self.limit().filter(|_| self.is_called()) {
+            call.wait.set_cause(limit.cause());
+        }
+    }
+
+    /// Returns whether the pool has waited long enough to take a process from another function.
+    pub(crate) fn may_claim(&self, now: Instant) -> bool {
+        let is_due = self.demand.blocked.is_some_and(|(_, since)| now.duration_since(since) >= CLAIM_AFTER);
+        let is_needed = self.running < self.provisioned() || self.waiting.iter().any(|call| !call.reply.is_closed());
+        is_due && is_needed && self.wants_process(now)
+    }
+
+    /// Restarts the wait after a claim.
+    pub(crate) fn record_claim(&mut self, now: Instant) {
+        self.demand.blocked = self.limit().map(|limit| (limit, now));
+    }
+
+    /// Returns the sort key for assigning free capacity: no process, then priority, fewest processes and longest wait.
+    pub(crate) fn turn(&self, now: Instant) -> (bool, bool, usize, Instant) {
+        let since = self.demand.blocked.map_or(now, |(_, since)| since);
+        (!self.is_starving(), !self.is_starving() && !self.has_priority(), self.running, since)
+    }
+
+    pub(super) fn nested_calls(&self) -> usize {
+        self.waiting.iter().take_while(|call| call.is_nested).count()
+    }
+
+    /// Returns whether nested calls have made no progress for a while.
+    pub(crate) fn is_stalled(&self) -> bool {
+        self.demand.stalls >= STALLS_TO_BORROW
+    }
+
+    /// Counts one check for stalled nested calls. If it throttles them, returns the limit that blocked them.
+    pub(crate) fn check_stall(&mut self) -> Option<Limit> {
+        let limit = self.limit().filter(|_| self.nested_calls() > 0 && self.starting == 0);
+        self.demand.stalls = if limit.is_some() { self.demand.stalls + 1 } else { 0 };
+        if self.demand.stalls < STALLS_TO_THROTTLE {
+            return None;
+        }
+        self.demand.stalls = 0;
+        let nested = self.nested_calls();
+        self.waiting.drain(..nested).for_each(|call| drop(call.reply.send(Outcome::Throttled)));
+        limit
+    }
+
+    /// Returns whether a process must stop after its call, because it was borrowed for nested calls and none is left.
+    pub(crate) fn returns_borrowed(&mut self) -> bool {
+        let returns = self.demand.borrowed > 0 && self.nested_calls() == 0;
+        self.demand.borrowed -= usize::from(returns);
+        returns
+    }
+
+    /// Returns the number of provisioned processes that have initialized, and why the others cannot start.
+    pub(crate) fn provisioning(&self, now: Instant) -> (usize, Option<&'static str>) {
+        let ready = self.live().saturating_sub(self.starting).min(self.provisioned());
+        let error = match self.demand.blocked {
+            _ if ready == self.provisioned() => None,
+            _ if self.is_disabled() => Some(Limit::Team.cause()),
+            _ if self.rests_until.is_some() => Some("the function fails to initialize; see `sluice function logs`"),
+            Some((limit, since)) if now.duration_since(since) >= PROVISIONING_TIMEOUT => Some(limit.cause()),
+            _ => None,
+        };
+        (ready, error)
+    }
+}

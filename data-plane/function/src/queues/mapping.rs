@@ -1,0 +1,153 @@
+//! The state that a mapping's poller shares with its batches.
+
+use std::sync::atomic::AtomicBool;
+use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::time::{Duration, Instant};
+
+use sluice_compile::{LocalFunction, QueueSource};
+use sluice_http_client::HttpClient;
+use sluice_model::limits::FUNCTION_TIMEOUT_S_DEFAULT;
+use sluice_pipeline::SnapshotSource;
+use sluice_sign::Signer;
+use sluice_telemetry::{Counter, Metrics, metric};
+use tokio::sync::mpsc;
+use tracing::warn;
+
+use super::admission::HostRequest;
+use super::permits::Permits;
+use super::sqs::{Queue, QueueError};
+use super::status::{Status, Step};
+use crate::events::backlog::Backlog;
+use crate::logs::Logs;
+use crate::metrics::FunctionMetrics;
+use crate::pool::OwningTeam;
+use crate::runtime::role::RoleKeys;
+
+/// The services that all of a node's mappings use.
+pub(super) struct Node {
+    pub(super) source: Arc<dyn SnapshotSource>,
+    pub(super) keys: Arc<RoleKeys>,
+    pub(super) http: HttpClient,
+    pub(super) signer: Signer,
+    pub(super) host: mpsc::Sender<HostRequest>,
+    pub(super) backlog: Backlog,
+    pub(super) logs: Logs,
+    pub(super) metrics: FunctionMetrics,
+    pub(super) counters: Counters,
+}
+
+#[derive(Debug)]
+pub(super) struct Counters {
+    pub(super) full_polls: Counter,
+    pub(super) empty_polls: Counter,
+    pub(super) failed_polls: Counter,
+    pub(super) received: Counter,
+    pub(super) deleted: Counter,
+    pub(super) failed: Counter,
+    pub(super) delete_failed: Counter,
+    pub(super) released: Counter,
+}
+
+impl Counters {
+    pub(super) fn new(metrics: &Metrics) -> Self {
+        let [full_polls, empty_polls, failed_polls] =
+            ["messages", "empty", "failed"].map(|result| metrics.counter(&metric::FUNCTION_QUEUE_POLLS, &[result]));
+        let [received, deleted, failed, delete_failed, released] =
+            ["received", "deleted", "failed", "delete_failed", "released"]
+                .map(|outcome| metrics.counter(&metric::FUNCTION_QUEUE_MESSAGES, &[outcome]));
+        Self { full_polls, empty_polls, failed_polls, received, deleted, failed, delete_failed, released }
+    }
+}
+
+/// A mapping on this node. Its settings are read from the current snapshot before each use.
+pub(super) struct Mapping {
+    pub(super) node: Arc<Node>,
+    pub(super) permits: Permits,
+    /// Whether the invocation that finished last has failed.
+    pub(super) is_function_failing: AtomicBool,
+    id: u64,
+    function_name: Arc<str>,
+    arn: Arc<str>,
+    status: Mutex<Status>,
+}
+
+/// A mapping's settings, function and queue, all from one snapshot.
+pub(super) struct Target {
+    pub(super) source: Arc<QueueSource>,
+    pub(super) function: Arc<LocalFunction>,
+    pub(super) team: OwningTeam,
+    pub(super) queue: Queue,
+}
+
+impl Target {
+    /// Returns the function's timeout, which for a weighted alias is the longer of the two.
+    pub(super) fn timeout(&self) -> Duration {
+        let versions = [0.0, 100.0].into_iter().filter_map(|percentile| self.source.version(percentile));
+        let seconds = versions.map(|version| version.document.timeout.unwrap_or(FUNCTION_TIMEOUT_S_DEFAULT)).max();
+        Duration::from_secs(seconds.unwrap_or_default().unsigned_abs().into())
+    }
+
+    pub(super) fn has_same_owner(&self, other: &Self) -> bool {
+        self.team.as_ref().map(|team| &team.id) == other.team.as_ref().map(|team| &team.id)
+    }
+}
+
+impl Mapping {
+    pub(super) fn new(node: Arc<Node>, source: &QueueSource) -> Self {
+        Self {
+            node,
+            permits: Permits::default(),
+            is_function_failing: AtomicBool::new(false),
+            id: source.id,
+            function_name: Arc::clone(&source.function_name),
+            arn: Arc::clone(&source.arn),
+            status: Mutex::default(),
+        }
+    }
+
+    pub(super) fn is_enabled(&self) -> bool {
+        let served = self.node.source.load();
+        served.is_some_and(|served| served.snapshot.queue_source(&self.function_name, self.id).is_some())
+    }
+
+    /// Reads the current settings. Returns `None` if the mapping was disabled or deleted.
+    pub(super) fn target(&self, percentile: f64) -> Result<Option<Target>, QueueError> {
+        let Some(served) = self.node.source.load() else { return Ok(None) };
+        let Some(source) = served.snapshot.queue_source(&self.function_name, self.id) else { return Ok(None) };
+        let function = source.version(percentile).ok_or_else(|| {
+            let qualifier = source.qualifier.as_deref().unwrap_or_default();
+            QueueError::new("QualifierMissing", format!("the function has no version or alias {qualifier}"))
+        })?;
+        let credentials = served.snapshot.function_credentials(&self.function_name);
+        let signing = self.node.keys.signing_or_reason(&credentials, function);
+        let signing = signing.map_err(|reason| QueueError::new("NoCredential", reason))?;
+        let queue = Queue::new(self.node.http.clone(), self.node.signer.clone(), signing, Arc::clone(&self.arn))?;
+        let team = served.snapshot.teams.function_owner(&self.function_name).cloned();
+        Ok(Some(Target { source: Arc::clone(source), function: Arc::clone(function), team, queue }))
+    }
+
+    pub(super) fn report_error(&self, step: Step, error: QueueError) {
+        let unlogged = self.status().fail(step, &self.arn, error, Instant::now());
+        if let Some(error) = unlogged.filter(|_| self.is_enabled()) {
+            warn!(function = %self.function_name, %error, "event source mapping failed; will retry");
+            self.log("", &error);
+        }
+    }
+
+    pub(super) fn report_success(&self, step: Step) {
+        self.status().succeed(step);
+    }
+
+    pub(super) fn log(&self, request_id: &str, message: &str) {
+        self.node.logs.write(&self.function_name, request_id, message);
+    }
+
+    /// Describes the current error, if any.
+    pub(super) fn problem(&self) -> Option<String> {
+        self.status().error(Instant::now()).map(|error| format!("function {}: {error}", self.function_name))
+    }
+
+    fn status(&self) -> MutexGuard<'_, Status> {
+        self.status.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+}

@@ -1,0 +1,146 @@
+//! Polls the SQS queues of event source mappings, and invokes their functions.
+//!
+//! Each enabled mapping has one `poller` on the node. It receives a `batch` when it has one of the mapping's `permits` and the host's
+//! `admission`, and then receives the next while that one runs. The queue's visibility timeout and redrive policy supply all retries.
+//!
+//! Invariant: messages exist only in memory, and are deleted from the queue only after the function has succeeded.
+
+pub(crate) mod admission;
+mod batch;
+mod event;
+mod mapping;
+mod permits;
+mod poller;
+mod sqs;
+mod status;
+
+use std::collections::BTreeMap;
+use std::sync::Arc;
+use std::time::{Duration, Instant};
+
+use sluice_http_client::HttpClient;
+use sluice_identity::Channel;
+use sluice_pipeline::SnapshotSource;
+use sluice_proto::{admin::NodeHealth, limit::QueuePermitsRequest};
+use sluice_rpc::limit::queue_permits_client::QueuePermitsClient;
+use sluice_sign::Signer;
+use sluice_telemetry::Metrics;
+use tokio::runtime::Handle;
+use tokio::sync::{mpsc, watch};
+use tokio::time::{MissedTickBehavior, interval, timeout};
+use tokio_util::task::AbortOnDropHandle;
+
+use self::admission::HostRequest;
+use self::mapping::{Counters, Mapping, Node};
+use self::poller::Poller;
+use crate::events::backlog::Backlog;
+use crate::logs::Logs;
+use crate::metrics::FunctionMetrics;
+use crate::runtime::role::RoleKeys;
+
+/// How often mappings are looked up, and permits and errors are reported.
+const UPDATE_INTERVAL: Duration = Duration::from_secs(1);
+const EXCHANGE_TIMEOUT: Duration = Duration::from_secs(2);
+/// How long a node waits for the leader's first decision on a mapping before it uses one permit.
+const LEADER_TIMEOUT: Duration = Duration::from_secs(10);
+/// Maximum errors in the node's health status.
+const ERRORS_MAX: usize = 8;
+
+/// The services with which a node polls queues.
+#[derive(Debug)]
+pub struct QueuePolling {
+    http: HttpClient,
+    signer: Signer,
+    leader: watch::Receiver<Option<Channel>>,
+    counters: Counters,
+    runtime: Handle,
+}
+
+impl QueuePolling {
+    /// Prepares polling on the current runtime, so that it takes no time from the thread that dispatches invocations.
+    pub fn new(http: HttpClient, signer: Signer, leader: watch::Receiver<Option<Channel>>, metrics: &Metrics) -> Self {
+        Self { http, signer, leader, counters: Counters::new(metrics), runtime: Handle::current() }
+    }
+
+    /// Polls the queues in `source` until the returned handle is dropped.
+    pub(crate) fn start(
+        self,
+        source: Arc<dyn SnapshotSource>,
+        keys: Arc<RoleKeys>,
+        host: mpsc::Sender<HostRequest>,
+        backlog: Backlog,
+        (logs, metrics): (Logs, FunctionMetrics),
+        health: watch::Sender<NodeHealth>,
+    ) -> AbortOnDropHandle<()> {
+        let Self { http, signer, leader, counters, runtime } = self;
+        let node = Arc::new(Node { source, keys, http, signer, host, backlog, logs, metrics, counters });
+        let pollers = Pollers { node, leader, running: BTreeMap::new(), leader_responded: Instant::now() };
+        AbortOnDropHandle::new(runtime.spawn(pollers.run(health)))
+    }
+}
+
+/// A node's pollers.
+struct Pollers {
+    node: Arc<Node>,
+    leader: watch::Receiver<Option<Channel>>,
+    /// The mappings by ID. One that was disabled or deleted stays until its batches have finished.
+    running: BTreeMap<u64, (Arc<Mapping>, AbortOnDropHandle<()>)>,
+    leader_responded: Instant,
+}
+
+impl Pollers {
+    async fn run(mut self, health: watch::Sender<NodeHealth>) {
+        let (mut ticks, mut version) = (interval(UPDATE_INTERVAL), None);
+        ticks.set_missed_tick_behavior(MissedTickBehavior::Delay);
+        loop {
+            ticks.tick().await;
+            let current = self.node.source.version();
+            if version.replace(current) != Some(current) {
+                self.start_new();
+            }
+            let before = self.running.len();
+            self.running.retain(|_, (mapping, _)| mapping.is_enabled() || mapping.permits.is_in_use());
+            if self.running.len() < before {
+                // A mapping may have been enabled again in the meantime.
+                version = None;
+            }
+            let errors = self.running.values().filter_map(|(mapping, _)| mapping.problem());
+            health.send_modify(|health| health.event_source_errors = errors.take(ERRORS_MAX).collect());
+            self.exchange_permits().await;
+        }
+    }
+
+    fn start_new(&mut self) {
+        let Some(served) = self.node.source.load() else { return };
+        for source in served.snapshot.queue_sources() {
+            self.running.entry(source.id).or_insert_with(|| {
+                let mapping = Arc::new(Mapping::new(Arc::clone(&self.node), source));
+                (Arc::clone(&mapping), AbortOnDropHandle::new(tokio::spawn(Poller::new(mapping).run())))
+            });
+        }
+    }
+
+    async fn exchange_permits(&mut self) {
+        let claims = self.running.iter().filter_map(|(id, (mapping, _))| Some((*id, mapping.permits.claim()?)));
+        let claims: BTreeMap<_, _> = claims.collect();
+        if claims.is_empty() {
+            self.leader_responded = Instant::now();
+            return;
+        }
+        let (channel, request) = (self.leader.borrow().clone(), QueuePermitsRequest { claims: claims.clone() });
+        let reply =
+            async { timeout(EXCHANGE_TIMEOUT, QueuePermitsClient::new(channel?).exchange(request)).await.ok()?.ok() };
+        let reply = reply.await.map(|reply| reply.into_inner()).filter(|reply| reply.is_current);
+        if reply.is_some() {
+            self.leader_responded = Instant::now();
+        }
+        for (id, claim) in &claims {
+            let permits = &self.running[id].0.permits;
+            match &reply {
+                Some(reply) => permits.set_granted(reply.permits.get(id).copied().filter(|_| claim.requested > 0)),
+                None if self.leader_responded.elapsed() >= LEADER_TIMEOUT => permits.assume_one_if_undecided(),
+                None => {}
+            }
+        }
+    }
+}
