@@ -159,6 +159,9 @@ sluice_client_tools() {
     sluice_pip pytest==9.2.0 pytest-xdist==3.9.0 pytest-timeout==2.4.0
     sluice_aws_cli || true
     sluice_sam_cli || true
+    if ZAPPA_CLI=$(sluice_python_launcher zappa==0.63.0 zappa.cli zappa-cli); then export ZAPPA_CLI; fi
+    # In a subshell, so that no other test finds this old SDK in NODE_PATH.
+    if OLD_NODE_CLIENTS=$(sluice_npm osls@3.78.0 esbuild@0.28.2 >&2 && echo "$npm_programs"); then export OLD_NODE_CLIENTS; fi
     sluice_pip websockets==17.4 || true
     command -v pebble >/dev/null 2>&1 || sluice_install_packages pebble || true
     sluice_pip joserfc==1.8.0 cryptography==51.0.1 || true

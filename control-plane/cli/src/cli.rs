@@ -17,6 +17,7 @@ use crate::{
         apply,
         backends::{credential, function, layer, vpc_link},
         edge::{certificate, client_certificate, domain, trust_store, waf},
+        env,
         local::{addon, completion, context, dev, echo, man, template},
         migrate,
         monitoring::{alarm, logs, metrics, top},
@@ -184,6 +185,8 @@ pub(crate) enum Command {
     /// Switch between clusters by selecting a context, a named set of connection settings
     #[command(subcommand)]
     Context(context::Command),
+    /// Print the shell variables that direct AWS's tools to this cluster; use as `eval "$(sluice env)"`
+    Env(env::Env),
     /// Create a production cluster on this machine, and print the `sluice join` commands for the other machines
     Init(init::Init),
     /// Add this machine to a cluster

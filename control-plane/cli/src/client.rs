@@ -67,6 +67,11 @@ impl Client {
         })
     }
 
+    /// Returns the URL of the node that responded last.
+    pub(crate) fn url(&self) -> &str {
+        &self.nodes[self.preferred.get()].0
+    }
+
     /// Makes a unary call that changes state, with retries until `limit`.
     ///
     /// # Errors

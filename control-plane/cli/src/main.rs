@@ -121,6 +121,7 @@ impl Command {
             Self::Function(command) => command.run(session).await?,
             Self::Layer(command) => command.run(session).await?,
             Self::Stack(command) => command.run(session).await?,
+            Self::Env(command) => command.run(session).await?,
             Self::Logs(command) => command.run(session).await?,
             Self::Metrics(command) => command.run(session).await?,
             Self::Top(command) => command.run(session).await?,

@@ -12,6 +12,7 @@ const { logError, setRequestId } = require('./console.cjs');
 const api = process.env.AWS_LAMBDA_RUNTIME_API;
 const root = process.env.LAMBDA_TASK_ROOT;
 
+require('./sdk_v2.cjs');
 if (process.env._SLUICE_CONNECTIONS_URL) require('./connections.cjs');
 
 /**

@@ -31,5 +31,5 @@ pub use error::StartFailure;
 pub use listener::ListenFailure;
 pub use node::{DataNode, use_socket_store};
 pub use settings::{Confinement, Options, OtlpProtocol, OtlpSignal, PathAddresses, Settings};
-pub use sluice_function::launch_if_asked;
+pub use sluice_function::{SDK_V2_PRELOAD, launch_if_asked};
 pub use tls::{CertificateFailure, ClientTlsFailure};

@@ -90,6 +90,13 @@ impl Services {
         Self { admin, recorder, budget: MessageBudget::default() }
     }
 
+    /// Sets the port of this node's AWS management API, which the cluster's status reports.
+    #[must_use]
+    pub fn with_management_port(self, port: u16) -> Self {
+        self.admin.about.management_port.get_or_init(|| port);
+        self
+    }
+
     /// Returns the entry point that every transport must call.
     ///
     /// `routes` are [`Services::routes`] and the other services of the admin port. `peer_layer` authenticates operators and nodes.
@@ -211,7 +218,8 @@ pub(crate) fn admin<R: Replica>(replica: R, soft_state: SoftState, settings: Adm
     let SoftState { sessions, alarm_progress } = soft_state;
     let secrets = ClusterSecrets::new(settings.keys);
     let tools = Tools::new(Box::new(secrets.clone()), Box::new(ConnectedHosts(Arc::clone(&sessions))));
-    let about = Arc::new(About { node_id: settings.node_id, certificate_lifetime: settings.certificate_lifetime });
+    let (node_id, certificate_lifetime) = (settings.node_id, settings.certificate_lifetime);
+    let about = Arc::new(About { node_id, certificate_lifetime, ..About::default() });
     let (tools, imports, tasks) = (Arc::new(tools), Imports::default(), TaskTracker::new());
     let (rotation, strangers, turns) = (Arc::default(), Strangers::default(), Turns::default());
     let (api_locks, portals) = (Arc::default(), Arc::default());

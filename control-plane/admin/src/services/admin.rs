@@ -46,6 +46,7 @@ pub(crate) struct About {
     pub(crate) node_id: String,
     /// The lifetime of the certificates that this node signs.
     pub(crate) certificate_lifetime: Duration,
+    pub(crate) management_port: std::sync::OnceLock<u16>,
 }
 
 impl<R: Replica> Admin<R> {

@@ -90,7 +90,8 @@ impl Contexts {
     }
 }
 
-fn path() -> Option<PathBuf> {
+/// Returns the path of the configuration file.
+pub(crate) fn path() -> Option<PathBuf> {
     let folder = |name| std::env::var_os(name).filter(|value| !value.is_empty()).map(PathBuf::from);
     let config = folder("XDG_CONFIG_HOME").or_else(|| Some(folder("HOME")?.join(".config")))?;
     Some(config.join("sluice/config.toml"))

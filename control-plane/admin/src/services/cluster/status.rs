@@ -58,6 +58,7 @@ pub(super) async fn status<R: Replica>(
         sealed_with_old_key: admin.rotation.left(),
         old_key_id: cluster.old_key_id,
         backup,
+        management_port: admin.about.management_port.get().copied().unwrap_or_default().into(),
         warnings: warnings(admin),
     };
     Ok(admin.answer(asked.stale, number, reply))
