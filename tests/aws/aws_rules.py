@@ -13,7 +13,7 @@ from xml.sax.saxutils import escape
 import botocore.session
 
 # The services that Sluice calls for itself. Their parameters are checked against botocore's models.
-MODELLED = {"cloudformation", "secretsmanager", "servicediscovery", "ssm", "sts"}
+MODELLED = {"cloudformation", "cognito-idp", "secretsmanager", "servicediscovery", "ssm", "sts"}
 TEMPLATE_BODY_BYTES_MAX = 51_200
 
 

@@ -37,7 +37,7 @@ def test_a_failed_deletion_is_repeated_without_the_retained_resource(cluster):
 
 def test_resource_types_are_set_by_dev_and_by_flag(tmp_path):
     with start_cluster(tmp_path / "dev.log", "--aws-endpoint", "http://127.0.0.1:1") as cluster:
-        every = cluster.cli("account", "get")["stackResourceTypes"]
-        assert "AWS::DynamoDB::Table" in every
-        for value, expected in [("AWS::SQS::Queue", ["AWS::SQS::Queue"]), ("none", None), ("all", every)]:
+        assert cluster.cli("account", "get")["stackResourceTypes"] == ["*"]
+        five = ["AWS::DynamoDB::Table", "AWS::S3::Bucket", "AWS::SNS::Topic", "AWS::SQS::Queue", "AWS::StepFunctions::StateMachine"]
+        for value, expected in [("AWS::SQS::Queue", ["AWS::SQS::Queue"]), ("none", None), ("all", five), ("AWS::Events::*", ["AWS::Events::*"])]:
             assert cluster.cli("account", "set", "--stack-resource-types", value).get("stackResourceTypes") == expected

@@ -70,6 +70,12 @@ pub(super) fn is_created_outside(resource: &Resource) -> bool {
     mapping(resource).is_none() && find(&resource.resource_type, &resource.logical_id).is_some()
 }
 
+/// Returns whether a property names an outside resource by CloudFormation's convention, as `TableName` does for a `GlobalTable`.
+pub(super) fn is_name(resource: &Resource, property: &str) -> bool {
+    let kind = property.strip_suffix("Name").or(property.strip_suffix("Identifier"));
+    kind.is_some_and(|kind| resource.resource_type.ends_with(kind)) && is_created_outside(resource)
+}
+
 /// Returns whether only the outside CloudFormation knows a type's attributes and replacements.
 fn is_generic(type_name: &str, logical_id: &str) -> bool {
     find(type_name, logical_id).is_some() && find_direct(type_name).is_none() && known::find(type_name).is_none()

@@ -322,7 +322,9 @@ pub(super) fn property_problems(
     for (property, value) in &settings.declared {
         let errors = secrets::strings(value).into_iter().filter_map(|text| dynamic_reference::parse(text).err());
         problems.extend(errors.map(|error| (property.clone(), error.to_string())));
-        let is_name = NAME_PROPERTIES.contains(&property.as_str()) || resource_type.name_property() == Some(property);
+        let is_name = NAME_PROPERTIES.contains(&property.as_str())
+            || resource_type.name_property() == Some(property)
+            || outside::is_name(resource, property);
         if is_name && is_secret(property) {
             problems.push((property.clone(), SECRET_NAME.to_owned()));
         }

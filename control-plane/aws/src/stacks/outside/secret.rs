@@ -40,10 +40,13 @@ async fn new_version(context: &Context, properties: &Properties) -> Result<Value
         }
         version["SecretString"] = text.into();
     }
-    if version.get("SecretString").is_some() {
-        version["ClientRequestToken"] = uuid::Uuid::new_v4().to_string().into();
-    }
     Ok(version)
+}
+
+/// Creates or updates a secret. Its token only has to be unique, because a repeated update is harmless.
+async fn write(context: &Context, operation: &str, mut settings: Value) -> Result<Value, StepError> {
+    settings["ClientRequestToken"] = uuid::Uuid::new_v4().to_string().into();
+    SECRETS_MANAGER.call(context, operation, settings).await
 }
 
 fn tags(properties: &Properties) -> Vec<Value> {
@@ -112,7 +115,7 @@ impl ResourceType for Secret {
                 DETAILS.split(' ').for_each(|member| settings[member] = details[member].clone());
                 (settings["Name"], settings["Tags"]) =
                     (name.into(), tags(properties).into_iter().chain([owner]).collect());
-                SECRETS_MANAGER.call(context, "CreateSecret", settings).await?
+                write(context, "CreateSecret", settings).await?
             }
         };
         let arn = required(&secret, "ARN")?;
@@ -142,7 +145,7 @@ impl ResourceType for Secret {
             .for_each(|member| settings[member] = details[member].as_str().unwrap_or_default().into());
         if settings != json!({}) {
             settings["SecretId"] = id.as_str().into();
-            SECRETS_MANAGER.call(context, "UpdateSecret", settings).await?;
+            write(context, "UpdateSecret", settings).await?;
         }
         let (old_tags, new_tags) = (tags(old), tags(new));
         let removed: Vec<_> = old_tags
