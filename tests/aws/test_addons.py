@@ -86,6 +86,18 @@ def test_a_missing_language_is_skipped_unless_it_is_named(tmp_path, addon_env):
     assert done.returncode == 1 and "python3 3.10 or later" in done.stderr
 
 
+def test_another_python_version_gets_its_own_bytecode(tmp_path):
+    for name, version in [("python3", "3.9.2"), ("python3.90", "3.90.0"), ("python3.91", "3.91.0")]:
+        (tmp_path / name).write_text(f'#!/bin/sh\n[ "$1" = --version ] && echo Python {version} || echo "$@" >{name}.ran')
+        (tmp_path / name).chmod(0o755)
+    root, path = tmp_path / "addons", str(tmp_path)
+    assert json.loads(addon(root, "install", "python", PATH=path).stdout)["items"][0]["versions"] == ["3.90", "3.91"]
+    assert "pip install" in (root / "python/python3.90.ran").read_text() and "compileall" in (root / "python/python3.91.ran").read_text()
+    assert states(addon(root, "list", PATH=path)) == {"python": "installed", "nodejs": "unusable", "sam": "unusable"}
+    (tmp_path / "python3.91").unlink()
+    assert states(addon(root, "list", PATH=path))["python"] == "outdated"
+
+
 @pytest.mark.slow
 def test_an_update_replaces_the_addon_and_is_readable_by_other_users(tmp_path):
     for name in ("python", ".python.partial"):

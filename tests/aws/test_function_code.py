@@ -151,7 +151,8 @@ def test_python_handler_behaves_as_with_the_client_of_aws(cluster, tmp_path, cli
     ]:
         cluster.cli("function", "set", name, "--handler", handler)
         error = invoke(cluster, name, tmp_path)
-        assert (error["errorType"], error["errorMessage"]) == (f"Runtime.{kind}", message)
+        text, _, version = error["errorMessage"].partition("; the function requests Python 3.99 but runs with Python ")
+        assert (error["errorType"], text, version[:2]) == (f"Runtime.{kind}", message, "3.")
 
 
 def test_lambda_api_uploads_large_code_and_a_version_retains_its_archive(cluster, tmp_path):

@@ -66,9 +66,9 @@ class Machine:
         self.node.command[:1] = [*prefix, shutil.copy(self.node.command[0], root)]
         self.node.environment = {"HOME": str(root / "home"), "PATH": "/usr/bin:/bin", "PYTHONPATH": ""}
 
-    def function(self, **members):
+    def function(self, files=(), **members):
         """Creates a function, and returns a callable that evaluates an expression in it."""
-        code = {"ZipFile": archive({"app.py": HANDLER})}
+        code = {"ZipFile": archive({"app.py": HANDLER, **dict.fromkeys(files, "x")})}
         name = create_function(self.client, Runtime="python3.12", Handler="app.handler", Code=code, **members)["FunctionName"]
         return lambda expression: invoke(self.client, name, expression)[1]
 
@@ -93,7 +93,7 @@ def machine(request):
         machine.node.start("--functions-hidden-paths", machine.root / "etc/extra", "--access-log-file", machine.root / LOGS[0]).wait_until_ready()
         machine.place("placed", machine.root / "placed")
         machine.has_namespaces, machine.problems = has_namespaces, problems
-        machine.run, machine.other = machine.function(), machine.function()
+        machine.run, machine.other = machine.function(), machine.function(["private"])
         yield machine
 
 
@@ -115,8 +115,8 @@ def test_other_files_and_own_children_work(machine):
 
 
 def test_functions_cannot_reach_each_other_or_the_node(machine):
-    assert machine.other("[Path(place, 'private').write_text('x') for place in ('.', os.environ['TMPDIR'])]") == [1, 1]
-    files = list(machine.root.glob("data/functions/*/*/private"))
+    assert machine.other("Path(os.environ['TMPDIR'], 'private').write_text('x')") == 1
+    files = [*machine.root.glob("data/functions/tmp/*/private"), *machine.root.glob("data/functions/code/*/private")]
     assert len(files) == 2
     for path in [*files, machine.other("os.environ['TMPDIR']") + "/private"]:
         assert machine.run(f"open('{path}').read()") == "denied", path
@@ -125,6 +125,11 @@ def test_functions_cannot_reach_each_other_or_the_node(machine):
         assert machine.run(f"open('/proc/{pid}/environ').read()") == "denied"
         assert machine.run(f"os.listdir('/proc/{pid}/cwd')") == "denied"
         assert machine.run(f"os.kill({pid}, 0)") == "denied" or "signals" in machine.control.run("cluster", "problems").stdout
+
+
+def test_code_is_read_only(machine):
+    for expression in ["open('new', 'w').name", "open('app.py', 'a').name", "os.remove('app.py')", "os.mkdir('new')"]:
+        assert machine.run(expression) == "denied", expression
 
 
 def test_runtime_api_serves_only_its_function(machine):
