@@ -1,5 +1,5 @@
 #!/usr/bin/env bash
-# Prints the image layer with Node.js, Python, Bash and the add-ons. Python and Bash are this machine's Debian packages.
+# Prints the image layer with Node.js, Python, Bash and the add-ons. Bash and the default Python are this machine's Debian packages.
 #   deploy/package/runtimes.sh SLUICE_PROGRAM >LAYER
 set -euo pipefail
 shopt -s inherit_errexit
@@ -8,34 +8,53 @@ shopt -s inherit_errexit
 # shellcheck source=/dev/null
 . "$(dirname "$0")/../toolchain.sh"
 sluice=$1
-# Debian 12 has Node.js 18, which the AWS SDK no longer supports. Use a version with long-term support.
-node_version=24
+# Versions of Lambda's runtimes that Debian 12 lacks, from conda-forge. The last Node.js is the default.
+node_versions=(22 24)
+python_versions=(3.12 3.13 3.14)
 # The libraries contain this path, so it must be the same in every run.
-node="$SLUICE_CACHE/image-nodejs"
+prefix="$SLUICE_CACHE/image-runtime"
 conda=$(sluice_conda)
 # The add-ons must match the image's interpreters, not those of a version manager.
-export PATH="$node/bin:/usr/bin:/bin"
+export PATH=/usr/bin:/bin
 
 layer=$(mktemp -d)
-trap 'rm -rf "$layer" "$node"' EXIT
+trap 'rm -rf "$layer" "$prefix"' EXIT
 mkdir -p "$layer"/{usr/{bin,lib/ssl,lib64,sbin},var/{lib/dpkg/status.d,tmp}}
 chmod 1777 "$layer/var/tmp"
 for name in bin lib lib64 sbin; do ln -s "usr/$name" "$layer/$name"; done
 
-rm -rf "$node"
-"$conda" create --quiet --yes --prefix "$node" --override-channels --channel conda-forge "nodejs=$node_version" >/dev/null
-# Node.js finds its libraries relative to its executable.
-install -D "$node/bin/node" "$layer/usr/lib/nodejs/bin/node"
-ln -s ../lib/nodejs/bin/node "$layer/usr/bin/node"
-ldd "$node/bin/node" | sed -n 's|^\t.* => \(/.*\) (0x.*|\1|p' | grep -F "$node/" | xargs -d '\n' install -D -m 0644 -t "$layer/usr/lib/nodejs/lib"
-for record in "$node"/conda-meta/*.json; do
-    name=$(basename "$record" .json)
-    # Vulnerability scanners read the package versions from conda-meta.
-    mkdir -p "$layer"/usr/{lib/nodejs/conda-meta,share/doc/nodejs}
-    jq '{name, version, build, license}' "$record" >"$layer/usr/lib/nodejs/conda-meta/$name.json"
-    licenses="$(jq -r .extracted_package_dir "$record")/info/licenses"
-    [ ! -d "$licenses" ] || cp -r --no-preserve=mode "$licenses" "$layer/usr/share/doc/nodejs/$name"
+# Installs version $2 of the package $1 in `prefix`. Copies its program $3, the libraries and the licenses to `home`, and links it as $4.
+add_runtime() {
+    local record name licenses
+    home="$layer/usr/lib/$1-$2"
+    rm -rf "$prefix"
+    "$conda" create --quiet --yes --prefix "$prefix" --override-channels --channel conda-forge "$1=$2" >/dev/null
+    # The program finds its libraries relative to itself.
+    install -D "$prefix/bin/$3" "$home/bin/$3"
+    ln -s "../lib/$1-$2/bin/$3" "$layer/usr/bin/$4"
+    find "$prefix/bin/$3" "$prefix/lib" \( -path "$prefix/bin/$3" -o -path '*/lib-dynload/*.so' \) ! -name '_tkinter*' -exec ldd {} + |
+        sed -n 's|^\t.* => \(/.*\) (0x.*|\1|p' | grep -F "$prefix/" | xargs -d '\n' realpath --no-symlinks | sort -u |
+        xargs -d '\n' install -D -m 0644 -t "$home/lib"
+    mkdir -p "$home/conda-meta" "$layer/usr/share/doc/$1-$2"
+    for record in "$prefix"/conda-meta/*.json; do
+        name=$(basename "$record" .json)
+        # Vulnerability scanners read the package versions from conda-meta.
+        jq '{name, version, build, license}' "$record" >"$home/conda-meta/$name.json"
+        licenses="$(jq -r .extracted_package_dir "$record")/info/licenses"
+        [ ! -d "$licenses" ] || cp -r --no-preserve=mode "$licenses" "$layer/usr/share/doc/$1-$2/$name"
+    done
+}
+
+for version in "${python_versions[@]}"; do
+    add_runtime python "$version" "python$version" "python$version"
+    tar --create --directory "$prefix" --exclude={__pycache__,'config-3*',ensurepip,idlelib,'site-packages/*',test,'*tkinter*',turtledemo} \
+        "lib/python$version" | tar --extract --directory "$home"
+    # The built-in paths of the root certificates and the time zones lead into `prefix`.
+    printf 'import os; os.environ.setdefault("%s", "%s")\n' SSL_CERT_FILE /etc/ssl/certs/ca-certificates.crt PYTHONTZPATH /usr/share/zoneinfo \
+        >"$home/lib/python$version/site-packages/image.pth"
 done
+for version in "${node_versions[@]}"; do add_runtime nodejs "$version" node "node$version"; done
+ln -s "node$version" "$layer/usr/bin/node"
 
 # Python's own packages. Of their other dependencies, the image needs only the libraries.
 mapfile -t packages < <(
@@ -57,14 +76,21 @@ for package in "${packages[@]}"; do
     copyright="/usr/share/doc/$package/copyright"
     [ ! -e "$copyright" ] || install -D -m 0644 "$copyright" "$layer$copyright"
 done
+# The locale in functions' LANG.
+cp -r --parents /usr/lib/locale/C.utf8 "$layer"
 # Functions do not inherit SSL_CERT_FILE, so OpenSSL must find the roots in its default place.
 ln -s /etc/ssl/certs/ca-certificates.crt "$layer/usr/lib/ssl/cert.pem"
 
 addons="$layer/usr/local/lib/sluice/addons"
-SLUICE_ADDON_DIR=$addons "$sluice" addon install python nodejs sam >&2
+# `prefix` still has npm and the default Node.js.
+PATH="$prefix/bin:$PATH:$layer/usr/bin" SLUICE_ADDON_DIR=$addons "$sluice" addon install python nodejs sam >&2
 # Type declarations are most of the SDK's size, and pip's bytecode names a temporary directory.
 find "$addons" -type d \( -name dist-types -o -name __pycache__ \) -prune -exec rm -r {} +
 # The image is read-only, so without bytecode every cold start would compile its imports.
-python3 -m compileall -q --invalidation-mode unchecked-hash -s "$layer" -p / "$layer"/usr/lib/python3.* "$addons" >&2
+compile=(-B -m compileall -q -f --invalidation-mode unchecked-hash -s "$layer" -p / "$addons"/python)
+python3 "${compile[@]}" "$layer"/usr/lib/python3.* "$addons/sam" >&2
+for version in "${python_versions[@]}"; do
+    "$layer/usr/bin/python$version" "${compile[@]}" "$layer/usr/lib/python-$version/lib/python$version" >&2
+done
 
 archive --directory "$layer" etc usr var

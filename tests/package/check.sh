@@ -170,20 +170,23 @@ expect_image() {
 check_image() { expect_image "$version"; }
 
 check_functions_image() {
-    local runtime ready sluice
+    local runtime name ready sluice
     expect_image "$version-functions"
     "${run[@]}" env PYTHONPATH=/usr/local/lib/sluice/addons/sam python3 -c 'import samtranslator.translator.transform'
     [ "$("${run[@]}" node -p 'parseInt(process.versions.node)')" -ge 22 ] || fail "the image's Node.js is no longer supported"
     mount -t tmpfs tmpfs "$rootfs/tmp"
     mkdir "$rootfs/tmp/code"
     echo 'import { S3 } from "@aws-sdk/client-s3"; export const handler = async () => new S3().config.serviceId' >"$rootfs/tmp/code/app.mjs"
-    printf '%s\n' 'import boto3, sqlite3, ssl' 'assert ssl.create_default_context().get_ca_certs()' \
+    printf '%s\n' 'import boto3, locale, sqlite3, ssl, zoneinfo' 'locale.setlocale(locale.LC_ALL, "")' \
+        'assert ssl.create_default_context().get_ca_certs() and zoneinfo.ZoneInfo("Asia/Tokyo")' \
         'def handler(*_): return boto3.Session("a", "b").client("s3").meta.service_model.service_id' >"$rootfs/tmp/code/app.py"
     start_server "${run[@]}" sluice -o json dev --ephemeral --ports auto
     sluice=("${run[@]}" sluice --control "$(jq -r '.admin[0]' <<<"$ready")")
-    for runtime in nodejs20.x python3.11; do
-        "${sluice[@]}" function create "${runtime%.*}" --zip-file /tmp/code --runtime "$runtime" --handler app.handler --function-timeout 60s
-        [[ "$("${sluice[@]}" function invoke "${runtime%.*}")" == '"S3"' ]] || fail "a $runtime function cannot use the AWS SDK"
+    for runtime in nodejs{22,24}.x python3.{11..14}; do
+        name=${runtime/./-}
+        "${sluice[@]}" function create "$name" --zip-file /tmp/code --runtime "$runtime" --handler app.handler --function-timeout 60s
+        [[ "$("${sluice[@]}" function invoke "$name")" == '"S3"' ]] || fail "a $runtime function cannot use the AWS SDK"
+        [[ "$("${sluice[@]}" function logs "$name")" != *"but runs with"* ]] || fail "the image lacks $runtime"
     done
     stop_servers || fail "a server did not exit cleanly"
 }
