@@ -44,6 +44,7 @@ fn a_qualifier_is_forwarded_unless_the_endpoint_fixes_the_version() {
             policies: Policies::default(),
             credential: None,
             role: None,
+            queues: Vec::new(),
         };
         assert_eq!(function.qualified_uri(qualifier), query.map(|query| format!("{uri}?{query}")), "{name}");
     }
