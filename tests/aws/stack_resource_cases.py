@@ -185,6 +185,15 @@ CASES = {
         "Lambda::Permission", functions("get_policy", FunctionName="${Alias}"),
         {"FunctionName": "${Alias}", "Action": "lambda:InvokeFunction", "Principal": "apigateway.amazonaws.com"},
     ),
+    "EventInvoke": case(
+        "Lambda::EventInvokeConfig", functions("get_function_event_invoke_config", **FUNCTION), FUNCTION | {"Qualifier": "$LATEST"},
+        MaximumEventAgeInSeconds=7777,
+    ),
+    "EventSource": case(
+        "Lambda::EventSourceMapping", functions("get_event_source_mapping", UUID="${EventSource}"),
+        FUNCTION | {"EventSourceArn": "arn:aws:sqs:us-east-1:000000000000:jobs#", "Enabled": False},
+        BatchSize=7777, MaximumBatchingWindowInSeconds=277, FunctionResponseTypes=["ReportBatchItemFailures"], ScalingConfig={"MaximumConcurrency": 777},
+    ),
     "Layer": case("Lambda::Layer", functions("list_tags", Resource="${Layer.Arn}"), {"LayerName": "layer#"}, Tags=TAGS),
     "LayerVersion": case(
         "Lambda::LayerVersion", functions("get_layer_version_by_arn", Arn="${LayerVersion}"),

@@ -40,6 +40,7 @@ MEMBERS = {
         "FunctionName": "${Function}", "Name": "live", "FunctionVersion": "1", "Role": "${Role.Arn}", "Resource": "${Function.Arn}",
         "LayerName": "shared#", "VersionNumber": 1, "Arn": "${LayerVersion}", "Description": "changed", "ZipFile": CODE, "Code": {"ZipFile": CODE},
         "Content": {"ZipFile": CODE}, "Runtime": "python3.12", "Handler": "index.handler", "Action": "lambda:InvokeFunction", "Principal": "*",
+        "UUID": "${EventSource}", "EventSourceArn": "arn:aws:sqs:us-east-1:000000000000:jobs#",
     },
     "iam": {
         "RoleName": "${Role}", "UserName": "${User}", "PolicyArn": "${Managed}", "AccessKeyId": "${AccessKey}", "PolicyName": "own", "VersionId": "v1",
@@ -81,6 +82,8 @@ OVERRIDES = {
     r"apigateway.ImportApiKeys": {"body": "name,key,usageplanIds\nnew,a-value-of-twenty-characters,${Plan#}\n", "failOnWarnings": True},
     r"apigatewayv2.(ExportApi|ReimportApi|DeleteCorsConfiguration)": {"ApiId": "${Http#}", "StageName": None},
     r"lambda.AddLayerVersionPermission": {"Action": "lambda:GetLayerVersion"},
+    r"lambda.*FunctionEventInvokeConfig": {"MaximumRetryAttempts": 0},
+    r"lambda.*ProvisionedConcurrencyConfig": {"Qualifier": "live"},
     r"lambda.CreateFunction": {"FunctionName": "new"},
     r"lambda.ListFunctions": {"FunctionVersion": "ALL"},
     r"lambda.(Get|Update|Delete)Layer": {"LayerName": "layer#"},

@@ -33,7 +33,8 @@ STAGING = {
 # These succeed without effect or content if the object does not exist.
 LENIENT = """apigateway.GetUsagePlanKeys lambda.ListLayerVersions lambda.DeleteLayerVersion cloudformation.DeleteChangeSet cloudformation.DeleteStack
     cloudwatch.GetMetricStatistics cloudwatch.GetMetricData cloudwatch.ListMetrics cloudwatch.DescribeAlarms cloudwatch.DescribeAlarmsForMetric
-    cloudwatch.DescribeAlarmHistory cloudwatch.DisableAlarmActions cloudwatch.EnableAlarmActions cloudwatch.DeleteAlarms"""
+    cloudwatch.DescribeAlarmHistory cloudwatch.DisableAlarmActions cloudwatch.EnableAlarmActions cloudwatch.DeleteAlarms
+    lambda.ListEventSourceMappings"""
 # The operations that may have the same result for both teams, by reason.
 SAME_RESULT = {
     "no object": """apigateway.GetSdkType apigateway.GetSdkTypes wafv2.DescribeManagedRuleGroup wafv2.ListAvailableManagedRuleGroups

@@ -1,0 +1,65 @@
+"""`sluice migrate aws` for event source mappings. A second Sluice stands in for AWS; its mappings stay disabled, because it has no queues."""
+
+import pytest
+from aws_proxy import aws_proxy
+from harness import ACCOUNT, REGION, start_cluster
+from lambda_support import definition, deploy, unique
+from migrate_support import migrate, run
+from test_migrate_functions import Source
+
+MAPPINGS = "/2015-03-31/event-source-mappings"
+
+
+@pytest.fixture
+def aws(tmp_path):
+    with start_cluster(tmp_path / "source.log") as source, aws_proxy(source.endpoint) as proxy:
+        yield Source(source, proxy)
+
+
+def connect(aws, function, queue, **members):
+    arn = f"arn:aws:sqs:{REGION}:{ACCOUNT}:{queue}"
+    return aws.functions.create_event_source_mapping(FunctionName=function, EventSourceArn=arn, Enabled=False, **members)["UUID"]
+
+
+def test_workers_are_copied_with_disabled_mappings_that_stay_enabled_later(moto_cluster, aws):
+    jobs, mail, direct, unrelated = (unique("queue") for _ in range(4))
+    _, front = aws.create("front", Environment={"Variables": {"QUEUE": f"http://127.0.0.1:9/{ACCOUNT}/{jobs}"}})
+    worker, _ = aws.create("worker", Publish=True, Environment={"Variables": {"NEXT": mail}})
+    mailer, receiver, other = (aws.create(mark)[0] for mark in ("mailer", "receiver", "other"))
+    uuid = connect(aws, f"{worker}:1", jobs, BatchSize=3, ScalingConfig={"MaximumConcurrency": 2}, Tags={"a": "1"})
+    filtered, stream = connect(aws, mailer, mail), connect(aws, mailer, "stream")
+    connect(aws, receiver, direct)
+    connect(aws, other, unrelated)
+    document = definition(front)
+    send = {"type": "aws", "httpMethod": "POST", "uri": f"arn:aws:apigateway:{REGION}:sqs:path/{ACCOUNT}/{direct}"}
+    send["credentials"] = f"arn:aws:iam::{ACCOUNT}:role/sender"
+    document["paths"]["/send"] = {"post": {"x-amazon-apigateway-integration": send}}
+    api_id = deploy(aws.apis, document)
+    changes = {filtered: {"FilterCriteria": {"Filters": [{"Pattern": "{}"}]}}, stream: {"EventSourceArn": f"arn:aws:kinesis:{REGION}:{ACCOUNT}:stream/s"}}
+
+    def as_on_aws(body):
+        for mapping in body["EventSourceMappings"]:
+            mapping.update(changes.get(mapping["UUID"], {}), State="Enabled")
+
+    aws.proxy.edits[MAPPINGS] = as_on_aws
+    effects, problems = aws.migrate(moto_cluster, api_id)
+    assert effects[worker] == effects[mailer] == effects[receiver] == "created" and other not in effects
+    assert {(worker, "mapping-disabled"), (mailer, "mapping-not-copied")} <= problems
+    client = moto_cluster.client("lambda")
+    copy = client.get_event_source_mapping(UUID=uuid)
+    assert (copy["State"], copy["BatchSize"], copy["ScalingConfig"]) == ("Disabled", 3, {"MaximumConcurrency": 2})
+    assert copy["FunctionArn"].endswith(f"{worker}:1") and client.list_tags(Resource=copy["EventSourceMappingArn"])["Tags"] == {"a": "1"}
+    assert client.list_event_source_mappings(FunctionName=mailer)["EventSourceMappings"] == []
+    command = f"function event-source enable {worker} {jobs}"
+    assert f"sluice {command}" in run(moto_cluster, "--endpoint-url", aws.proxy.url, "--api", api_id).stdout
+
+    moto_cluster.cli(*command.split())
+    effects, problems = migrate(moto_cluster, aws.proxy.url)
+    assert (effects[worker], effects[other]) == ("unchanged", "created") and (worker, "mapping-disabled") not in problems
+    aws.functions.update_event_source_mapping(UUID=uuid, BatchSize=4)
+    assert aws.migrate(moto_cluster, api_id)[0][worker] == "changed"
+    aws.proxy.edits[MAPPINGS] = 403
+    assert ("*", "mapping-not-copied") in aws.migrate(moto_cluster, api_id)[1]
+    copy = client.get_event_source_mapping(UUID=uuid)
+    assert (copy["State"], copy["BatchSize"]) == ("Enabled", 4)
+    client.delete_function(FunctionName=worker)
