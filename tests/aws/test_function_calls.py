@@ -52,6 +52,18 @@ def handler(event, context):
     except client.exceptions.RecursiveInvocationException:
         print("stopped at", event)
 """
+JAVASCRIPT = """
+import { CloudWatch } from '@aws-sdk/client-cloudwatch';
+import { Lambda } from '@aws-sdk/client-lambda';
+import { SSM } from '@aws-sdk/client-ssm';
+import { STS } from '@aws-sdk/client-sts';
+export const handler = async ({ FunctionName, Name }) => [
+  JSON.parse((await new Lambda().invoke({ FunctionName })).Payload.transformToString()),
+  (await new SSM().getParameter({ Name })).Parameter.Value,
+  (await new STS().getCallerIdentity()).Arn.split('/').pop(),
+  await new CloudWatch().describeAlarms().catch((error) => error.message.includes('no management grant') || error.message),
+];
+"""
 TRUST = {"Version": "2012-10-17", "Statement": [{"Effect": "Allow", "Principal": {"Service": "lambda.amazonaws.com"}, "Action": "sts:AssumeRole"}]}
 NO_METADATA = {"AWS_EC2_METADATA_DISABLED": "true"}
 
@@ -182,6 +194,13 @@ def test_invoke_has_lambdas_options_and_errors(production):
     caller.expect("TooManyRequestsException", "lambda", "invoke", FunctionName=caller.name)
 
 
+def test_the_sdk_for_javascript_finds_the_cluster(production):
+    callee, role, name = create_callee(production), Caller(production, ("Allow", "*", "*")).name, unique("js")
+    create_parameters(production, {name: "red"})
+    create_function(production.client("lambda"), name, {"app.mjs": JAVASCRIPT}, role=role, Runtime="nodejs20.x")
+    assert invoke(production.client("lambda"), name, {"FunctionName": callee, "Name": name}) == [[{}, callee, None], "red", name, True]
+
+
 def test_a_loop_of_invocations_ends(production):
     looping = Caller(production, ("Allow", "lambda:InvokeFunction", "*"), code=LOOP)
     looping.functions.put_function_concurrency(FunctionName=looping.name, ReservedConcurrentExecutions=1)
@@ -288,14 +307,33 @@ def test_a_teams_function_stays_within_its_team(production):
     ]:
         assert "only an admin can" in error_of(change)[2]
 
-    # A grant ends with its role, and a URL with its function.
-    url = invoke(caller.functions, caller.name)["AWS_ENDPOINT_URL_LAMBDA"] + "/2015-03-31/functions/elsewhere/invocations"
-    production.cli("iam", "role", "delete", caller.name)
+    # Only functions use the endpoint. A grant ends with its role, and a URL with its function.
+    url, remote = invoke(caller.functions, caller.name)["AWS_ENDPOINT_URL_LAMBDA"] + "/2015-03-31/functions/elsewhere/invocations", unique("remote")
+    member.cli("function", "create", remote, "--endpoint", url)
+    refused = caller.expect("ServiceUnavailableException", "lambda", "invoke", FunctionName=remote)
+    assert "cluster's own ports" in refused["Message"]
+    production.cli("iam", "role", "delete", caller.name, "--yes")
     caller.iam.create_role(RoleName=caller.name, AssumeRolePolicyDocument=json.dumps(TRUST))
     eventually(lambda: assert_equal("no management grant" in str(caller.call("apigateway", "get_api_keys")), True))
     assert request(url, "POST", b"{}").status == 404
     caller.functions.delete_function(FunctionName=caller.name)
     eventually(lambda: assert_equal(request(url, "POST", b"{}").status, 403))
+
+
+@pytest.mark.slow
+def test_a_granted_function_uses_every_service_and_deploys_a_stack(production):
+    caller, stack = Caller(production, ("Allow", "*", "*")), Stack(production.client("cloudformation"))
+    production.cli("iam", "grant", "create", "--function-role", caller.name, "--role", "deployer")
+    caller.expect(None, "cloudformation", "create_stack", **stack.arguments({"Group": resource("Logs::LogGroup", LogGroupName=stack.name)}))
+    stack.wait("CREATE_COMPLETE")
+    assert caller.call("logs", "describe_log_groups", logGroupNamePrefix=stack.name)["logGroups"]
+    assert caller.call("lambda", "get_function_configuration", FunctionName=function_arn(caller.name))["Handler"] == "app.handler"
+    assert caller.call("iam", "get_role", RoleName=caller.name)["Role"]["RoleName"] == caller.name
+    assert "only an admin can" in caller.call("iam", "delete_role_policy", RoleName=caller.name, PolicyName="calls")["Message"]
+    assert "WebACLs" in caller.call("wafv2", "list_web_acls", Scope="REGIONAL")
+    assert "Items" in caller.call("apigatewayv2", "get_apis")
+    assert "CertificateSummaryList" in caller.call("acm", "list_certificates")
+    assert "MetricAlarms" in caller.call("cloudwatch", "describe_alarms")
 
 
 @pytest.mark.slow
