@@ -4,6 +4,7 @@ import io
 import os
 
 import aws_rules
+import strict_sqs
 from moto.moto_server import werkzeug_app
 from werkzeug import Request, Response
 from werkzeug.serving import run_simple
@@ -23,4 +24,5 @@ def application(environ, start_response):
 
 
 if __name__ == "__main__":
+    strict_sqs.install()
     run_simple("127.0.0.1", int(os.environ["MOTO_PORT"]), application, threaded=True, request_handler=werkzeug_app.MotoRequestHandler)

@@ -1,0 +1,39 @@
+"""Gives moto's queues two guarantees of SQS: concurrent calls lose no message, and a FIFO group is delivered in order.
+
+Moto reads the groups in flight only once for a long poll, and skips the first message of a batch that it delivers again.
+"""
+
+import functools
+import threading
+import time
+
+from moto.sqs.models import SQSBackend
+
+LOCK = threading.RLock()
+
+
+def locked(method):
+    @functools.wraps(method)
+    def call(*arguments, **named):
+        with LOCK:
+            return method(*arguments, **named)
+
+    return call
+
+
+def receive_message(self, queue_name, count, wait_seconds_timeout, *arguments, receive=SQSBackend.receive_message, **named):
+    deadline = time.monotonic() + wait_seconds_timeout
+    while True:
+        with LOCK:
+            queue = self.get_queue(queue_name)
+            queue.pending_messages.difference_update([message for message in queue.pending_messages if message.visible])
+            messages = receive(self, queue_name, count, 0, *arguments, **named)
+        if messages or time.monotonic() >= deadline:
+            return messages
+        time.sleep(0.1)
+
+
+def install():
+    SQSBackend.receive_message = receive_message
+    for name in ("send_message", "delete_message", "change_message_visibility"):
+        setattr(SQSBackend, name, locked(getattr(SQSBackend, name)))
