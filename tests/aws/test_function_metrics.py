@@ -1,12 +1,14 @@
 """Lambda's metrics reach CloudWatch's API, the CLI, alarms and Prometheus on a production cluster."""
 
+import json
 import re
 from concurrent.futures import ThreadPoolExecutor
 from datetime import UTC, datetime, timedelta
 
 import pytest
-from harness import archive, error_of, eventually, request
+from harness import ACCOUNT, archive, error_of, eventually, request
 from lambda_support import create_function, definition, deploy, invoke, unique
+from queue_support import start_worker
 from stack_support import Stack, function, ref, resource
 
 HANDLER = """
@@ -18,6 +20,11 @@ def handler(event, context):
     statement = {"Effect": "Allow", "Action": "execute-api:Invoke", "Resource": "*"}
     policy = {"principalId": "p", "policyDocument": {"Version": "2012-10-17", "Statement": [statement]}}
     return policy if "methodArn" in event else {"statusCode": 200}
+"""
+CALLER = """
+import boto3
+def handler(event, context):
+    return boto3.client("lambda").invoke(FunctionName=event["callee"], Payload='{"fail": 1}')["FunctionError"]
 """
 ERRORS = {"Namespace": "AWS/Lambda", "MetricName": "Errors", "Statistic": "Sum", "Period": 10, "EvaluationPeriods": 30, "DatapointsToAlarm": 1}
 ERRORS |= {"Threshold": 0, "ComparisonOperator": "GreaterThanThreshold", "TreatMissingData": "notBreaching"}
@@ -108,6 +115,27 @@ def test_every_kind_of_call_is_counted(production):
 
     eventually(has_no_series)
     assert statistic(production, "Invocations", FunctionName=name) == 4
+
+
+def test_a_queues_batch_is_one_invocation(production, moto_url, tmp_path):
+    with start_worker(production, moto_url, tmp_path) as worker:
+        worker.create_queue()
+        worker.send("abc")
+        worker.connect()
+        worker.wait_until_empty()
+        wait_for_sums(production, worker.name, Invocations=len(worker.events), Errors=0, Throttles=0)
+
+
+def test_a_call_from_another_function_counts_for_the_callee(production):
+    role, iam, callee = unique("caller"), production.client("iam"), create(production)["FunctionName"]
+    trust = {"Effect": "Allow", "Principal": {"Service": "lambda.amazonaws.com"}, "Action": "sts:AssumeRole"}
+    iam.create_role(RoleName=role, AssumeRolePolicyDocument=json.dumps({"Statement": [trust]}))
+    allow = {"Effect": "Allow", "Action": "lambda:InvokeFunction", "Resource": "*"}
+    iam.put_role_policy(RoleName=role, PolicyName="calls", PolicyDocument=json.dumps({"Statement": [allow]}))
+    caller = create(production, CALLER, Role=f"arn:aws:iam::{ACCOUNT}:role/{role}", MemorySize=256)["FunctionName"]
+    assert invoke(production.client("lambda"), caller, {"callee": callee})[1] == "Unhandled"
+    wait_for_sums(production, callee, Invocations=1, Errors=1)
+    wait_for_sums(production, caller, Invocations=1, Errors=0)
 
 
 def test_a_failed_initialization_and_a_timeout_are_errors(production):
