@@ -48,7 +48,9 @@ impl Snapshot {
                 Diagnostic::error(DirectInvocation::DENIED, "", message)
             })?;
         }
-        self.callees.functions.resolve_direct(caller, name, qualifier, self.credentials())
+        // The credentials' own scope has the teams of the revision at which they last changed.
+        let credentials = self.credentials().in_scope(self.teams.scope(Table::Function, name));
+        self.callees.functions.resolve_direct(caller, name, qualifier, &credentials)
     }
 
     /// The error is the reason for the denial.

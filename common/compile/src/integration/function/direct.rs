@@ -8,7 +8,6 @@ use sluice_model::{
     function::{LATEST, arn},
     network::NetworkPolicy,
 };
-use sluice_proto::raft::Table;
 
 use super::{
     Functions,
@@ -64,7 +63,7 @@ impl Functions {
         function.policies.permission(qualifier, Some(role_arn.into()), name, scope)
     }
 
-    /// Resolves `caller`'s call of `name`, without authorizing it.
+    /// Resolves `caller`'s call of `name`, without authorizing it. `credentials` must have the scope of the called function.
     pub(crate) fn resolve_direct(
         &self,
         caller: &LocalFunction,
@@ -81,7 +80,6 @@ impl Functions {
         let select = |versions: &Versions| versions.select(qualifier.unwrap_or(LATEST)).ok_or_else(missing);
         let url = qualified_url.unwrap_or_else(|| function.uri.to_string());
         let sign = |credential: &String| -> Result<Signing, Diagnostic> {
-            let credentials = credentials.for_owner(Table::Function, name);
             let credential = credentials.find(credential, "credential")?;
             credentials.restrictions(&credential).check_function_url(&url, "endpoint")?;
             // AWS Lambda accepts only the region in its host name.
