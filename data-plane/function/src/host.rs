@@ -357,6 +357,7 @@ impl Host {
             }
             let Some(pool) = self.pools.get_mut(&digest) else { return };
             pool.started();
+            pool.time_start(now);
             self.running += 1;
             self.counts.set(self.running as f64);
             let (installed, news) = (Arc::clone(&pool.installed), self.telling.clone());

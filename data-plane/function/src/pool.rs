@@ -17,7 +17,7 @@ use tempfile::TempDir;
 use tokio::sync::{OnceCell, oneshot};
 
 use self::demand::Demand;
-pub(crate) use self::demand::{Limit, reservation};
+pub(crate) use self::demand::{INTERVAL_MIN, Limit, reservation};
 use crate::code::Code;
 use crate::metrics::Reply;
 
@@ -188,7 +188,9 @@ impl Pool {
     /// Records that a process has initialized and is ready for its first call.
     pub(crate) fn began(&mut self, give: oneshot::Sender<Call>, now: Instant) {
         (self.starting, self.rests_until) = (self.starting - 1, None);
+        let idle = self.idle.len();
         self.ready(give, now);
+        self.demand.record_initialized(self.idle.len() == idle, now);
     }
 
     /// Sends the oldest waiting call to a ready process, or marks the process idle.
@@ -220,6 +222,8 @@ impl Pool {
     /// Records that a process has exited.
     pub(crate) fn ended(&mut self) {
         (self.running, self.stopping) = (self.running - 1, self.stopping.saturating_sub(1));
+        // The wait restarts, so that a pool does not take back the capacity that it has just yielded.
+        self.unblock();
         // Remove a process that died while idle. Otherwise the host could evict it and wait for a second exit report.
         self.idle.retain(|idle| !idle.give.is_closed());
     }
@@ -233,6 +237,7 @@ impl Pool {
     pub(crate) fn failed(&mut self, error: Bytes, now: Instant) {
         (self.starting, self.running) = (self.starting - 1, self.running - 1);
         self.rests_until = Some(now + REST);
+        self.demand.record_initialized(false, now);
         if let Some(call) = self.waiting.pop_front() {
             drop(call.reply.send(Outcome::Failed(error)));
         }

@@ -33,7 +33,7 @@ pub(crate) enum Resource {
     Kinds(BTreeSet<Kind>),
     /// Documents of any kind, as in `Apply`, or of kinds that the message does not identify.
     AllKinds,
-    /// Metrics, logs and the progress of a revision.
+    /// Metrics, logs, the progress of a revision and the status of nodes.
     Telemetry,
     /// Nodes, operators, grants, backups and everything else that is not a document.
     #[default]
@@ -107,7 +107,7 @@ fn resource(path: &str, message: Option<&[u8]>) -> Resource {
         Some(("Iam", _)) => &[Kind::IamRole],
         Some(("Alarms" | "AlarmWebhooks", _)) => &[Kind::Alarm],
         Some(("Stacks", _)) => return Resource::AllKinds,
-        Some(("Metrics" | "Logs" | "Errors", _) | ("Fleet", "Wait")) => return Resource::Telemetry,
+        Some(("Metrics" | "Logs" | "Errors", _) | ("Fleet", "Wait" | "ListNodes")) => return Resource::Telemetry,
         _ => return Resource::Cluster,
     };
     Resource::Kinds(kinds.iter().copied().collect())

@@ -38,6 +38,8 @@ pub(super) fn plan(planner: &mut Planner<'_>, object: &Object) -> Result<ObjectP
         ["eventInvokeConfigs", "provisionedConcurrencyConfigs"].map(|field| spec.contains(field));
     let has_mappings = spec.contains("eventSourceMappings");
     let desired = spec.document::<Function>(&[("functionName", NAME_IS_OUTSIDE)]);
+    // The spec may name stored versions and aliases. `put_function` checks the merged function.
+    spec.faults.retain(|fault| fault.code != "version-missing");
     let Some(desired) = desired.filter(|_| spec.faults.is_empty()) else { return Err(AdminError::faults(spec.faults)) };
     let mut desired = Function { function_name: object.name.clone(), ..desired };
     let found = read::find::<Function>(planner.view, std::slice::from_ref(&object.name));

@@ -1,17 +1,14 @@
 //! Handles the pools that cannot start a process at once: measures their progress, evicts idle processes, and moves busy ones to them.
 
 use std::collections::HashSet;
-use std::time::{Duration, Instant};
+use std::time::Instant;
 
 use sluice_model::{Digest, function::qualifier_settings::PROVISIONING_REPORTS_MAX};
 use sluice_proto::admin::Provisioning;
 
 use super::Host;
 use super::capacity::{Admission, have_same_owner};
-use crate::pool::{Limit, Pool};
-
-/// How long a pool's progress is measured before further processes start.
-const MEASURING_INTERVAL: Duration = Duration::from_millis(50);
+use crate::pool::{INTERVAL_MIN, Limit, Pool};
 
 /// The pools whose calls wait. A pool may have stopped waiting since it was added.
 #[derive(Debug, Default)]
@@ -75,9 +72,10 @@ impl Host {
             return pool.block(Limit::Reservation, now);
         }
         pool.unblock();
-        if pool.is_called() && self.waiting.measured.insert(digest) {
-            pool.begin_measurement();
-            self.waiting.measured_until.get_or_insert(now + MEASURING_INTERVAL);
+        if pool.is_called() {
+            pool.begin_measurement(now);
+            self.waiting.measured.insert(digest);
+            self.waiting.measured_until.get_or_insert(now + INTERVAL_MIN);
         }
     }
 
@@ -85,7 +83,7 @@ impl Host {
     pub(super) fn end_measurements(&mut self) {
         self.waiting.measured_until = None;
         for digest in std::mem::take(&mut self.waiting.measured) {
-            self.pools.entry(digest).and_modify(Pool::end_measurement);
+            self.pools.entry(digest).and_modify(|pool| pool.end_measurement(Instant::now()));
             self.start_wanted(digest);
         }
     }

@@ -2,7 +2,11 @@
 //!
 //! The first few processes start as soon as calls wait. Further ones start only at the end of a measuring interval, for the calls that the
 //! existing processes would not reach soon. A burst of short calls thus needs few processes, while slow calls triple them with each start.
+//!
+//! The interval grows with the time that a process takes to start. On a node that lacks CPU time, short calls would otherwise look slow, and
+//! each new process would make them slower.
 
+use std::collections::VecDeque;
 use std::time::{Duration, Instant};
 
 use sluice_compile::LocalFunction;
@@ -13,6 +17,9 @@ use super::{Call, Pool};
 
 /// The number of processes that start without a measurement.
 const IMMEDIATE_PROCESSES: usize = 4;
+/// The limits of a measuring interval, which is half of the time that a process takes to start.
+pub(crate) const INTERVAL_MIN: Duration = Duration::from_millis(50);
+const INTERVAL_MAX: Duration = Duration::from_secs(1);
 /// No process starts for a call that the existing ones would reach within this many measuring intervals.
 const BACKLOG_INTERVALS: usize = 5;
 /// How long a pool waits for capacity before it takes a process from a busy function.
@@ -51,7 +58,11 @@ pub(super) struct Demand {
     pub(super) provisioned: usize,
     /// The reserved concurrency that other functions leave free. Only the current `$LATEST` has it, so that it counts once.
     pub(super) set_aside: usize,
-    /// Calls that have left the queue in this measuring interval.
+    /// When each starting process was started.
+    starts: VecDeque<Instant>,
+    last_start_duration: Duration,
+    measured_since: Option<Instant>,
+    /// Calls that have left the queue in this measuring interval, apart from the first call of each process.
     dispatched: usize,
     /// The number of processes that may start after the last measurement.
     allowance: usize,
@@ -84,12 +95,18 @@ impl Demand {
         (self.allowance, self.blocked, self.stalls) = (self.allowance.saturating_sub(1), None, 0);
     }
 
+    /// Records the end of a process start. Call this after the process has taken its first call, which shows nothing about its speed.
+    pub(super) fn record_initialized(&mut self, has_call: bool, now: Instant) {
+        self.last_start_duration = self.starts.pop_front().map_or(Duration::ZERO, |start| now.duration_since(start));
+        self.dispatched = self.dispatched.saturating_sub(usize::from(has_call));
+    }
+
     pub(super) fn record_dispatch(&mut self) {
         (self.dispatched, self.stalls) = (self.dispatched.saturating_add(1), 0);
     }
 
     pub(super) fn record_idle(&mut self) {
-        self.allowance = 0;
+        (self.allowance, self.measured_since) = (0, None);
     }
 }
 
@@ -137,16 +154,30 @@ impl Pool {
         self.reservation().is_some() || self.running < self.provisioned()
     }
 
-    pub(crate) fn begin_measurement(&mut self) {
-        self.demand.dispatched = 0;
+    /// Records when the latest process was started.
+    pub(crate) fn time_start(&mut self, now: Instant) {
+        self.demand.starts.push_back(now);
     }
 
-    /// Ends a measuring interval, and decides how many processes may start.
-    pub(crate) fn end_measurement(&mut self) {
-        let served_soon = self.demand.dispatched.saturating_mul(BACKLOG_INTERVALS);
-        let starting_max = IMMEDIATE_PROCESSES.max(2 * (self.running - self.starting));
-        let wanted = self.waiting.len().saturating_sub(served_soon).min(starting_max);
-        self.demand.allowance = wanted.saturating_sub(self.starting);
+    /// Begins a measuring interval, unless one is in progress.
+    pub(crate) fn begin_measurement(&mut self, now: Instant) {
+        if self.demand.measured_since.is_none() {
+            (self.demand.measured_since, self.demand.dispatched) = (Some(now), 0);
+        }
+    }
+
+    /// Ends the measuring interval if it is over, and decides how many processes may start.
+    pub(crate) fn end_measurement(&mut self, now: Instant) {
+        let demand = &mut self.demand;
+        let pending = demand.starts.front().map_or(Duration::ZERO, |start| now.duration_since(*start));
+        let interval = (pending.max(demand.last_start_duration) / 2).clamp(INTERVAL_MIN, INTERVAL_MAX);
+        if demand.measured_since.take_if(|since| now.duration_since(*since) >= interval).is_none() {
+            return;
+        }
+        let ready = self.running - self.starting;
+        let starting_max = IMMEDIATE_PROCESSES.max(if demand.dispatched == 0 { 2 * ready } else { ready / 2 });
+        let unserved = self.waiting.len().saturating_sub(demand.dispatched.saturating_mul(BACKLOG_INTERVALS));
+        demand.allowance = unserved.min(starting_max).saturating_sub(self.starting);
     }
 
     /// Records the limit that prevents the next process from starting.

@@ -153,10 +153,10 @@ fn a_burst_starts_many_processes_only_if_its_calls_are_slow() {
             while pool.wants_process(now) {
                 pool.started();
             }
+            pool.begin_measurement(now);
             given.extend((0..pool.starting).map(|_| began(&mut pool, now)));
-            pool.begin_measurement();
             given.extend((0..finished).map(|_| ready(&mut pool, now)));
-            pool.end_measurement();
+            pool.end_measurement(now + INTERVAL_MIN);
             pool.running
         });
         assert_eq!(processes, expected);
@@ -175,4 +175,22 @@ fn nested_calls_go_first_and_are_throttled_if_they_stall() {
     pool.block(Limit::Reservation, now);
     assert_eq!([(); 5].map(|()| pool.check_stall()), [None, None, None, Some(Limit::Reservation), None]);
     assert!(matches!(throttled.try_recv(), Ok(Outcome::Throttled)) && waiting.try_recv().is_err());
+}
+
+#[test]
+fn calls_are_measured_for_longer_while_processes_start_slowly() {
+    let (mut pool, start, second) = (Pool::new(function(None, None)), Instant::now(), Duration::from_secs(1));
+    let (calls, _outcomes): (Vec<_>, Vec<_>) = (0..20).map(|_| call("id")).unzip();
+    calls.into_iter().for_each(|call| assert!(pool.take(call).is_none()));
+    for _ in 0..4 {
+        pool.started();
+        pool.time_start(start);
+    }
+    let now = start + second;
+    let _given = [(); 4].map(|()| began(&mut pool, now));
+    pool.begin_measurement(now);
+    for (elapsed, expected) in [(second / 4, false), (second / 2, true)] {
+        pool.end_measurement(now + elapsed);
+        assert_eq!(pool.wants_process(now), expected);
+    }
 }
