@@ -227,7 +227,7 @@ def test_a_node_takes_only_messages_that_it_has_a_process_for(start, production)
 
 @pytest.mark.slow
 def test_a_teams_queue_is_polled_within_its_network_limits(start, production):
-    worker = start(cluster=(member := production.member()), marked=False)
+    worker = start(cluster=(member := production.member("--denied-networks", "127.0.0.0/8")), marked=False)
     production.cli("credential", "set", worker.name, "--for-functions")
     worker.connect()
     expect(lambda: [f"team {member.team} may not connect" in problem for problem in worker.problems(production)], [True, True])

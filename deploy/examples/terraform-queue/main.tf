@@ -13,14 +13,9 @@ provider "aws" {
   region = "eu-west-1"
 }
 
-resource "aws_sqs_queue" "failed_orders" {
-  name = "failed-orders"
-}
-
 resource "aws_sqs_queue" "orders" {
   name                       = "orders"
   visibility_timeout_seconds = 120
-  redrive_policy             = jsonencode({ deadLetterTargetArn = aws_sqs_queue.failed_orders.arn, maxReceiveCount = 5 })
 }
 
 resource "aws_iam_role" "roles" {
