@@ -140,8 +140,9 @@ def test_a_file_sets_the_settings_or_leaves_them(cluster, tmp_path):
         done = apply(**fields)
         assert done.returncode == 0, done.stdout + done.stderr
         assert (event_configs(client, name), provisioned(client, name)) == ({"live": (0, None)}, {"1": 1})
-    done = apply(eventInvokeConfigs={"beta": {"maximumRetryAttempts": 5}})
-    assert done.returncode != 0 and "no version or alias" in done.stdout + done.stderr and "maximumRetryAttempts" in done.stdout + done.stderr
+    for qualifier, retries, error in [("beta", 0, "no version or alias"), ("live", 5, "expected 0 to 2")]:
+        done = apply(eventInvokeConfigs={qualifier: {"maximumRetryAttempts": retries}})
+        assert done.returncode != 0 and error in done.stderr
     assert apply(eventInvokeConfigs={}, provisionedConcurrencyConfigs={}).returncode == 0
     assert (event_configs(client, name), provisioned(client, name)) == ({}, {})
 
