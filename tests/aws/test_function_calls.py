@@ -288,8 +288,9 @@ def test_a_teams_function_stays_within_its_team(production):
     assert "LogResult" not in caller.expect(None, "lambda", "invoke", FunctionName=foreign, LogType="Tail")
     assert caller.invoke("elsewhere")["Code"] == "ResourceNotFoundException"
     assert caller.call("ssm", "get_parameter", Name=path)["Code"] == "ParameterNotFound"
-    for service, operation in [("s3", "list_buckets"), ("dynamodb", "list_tables"), ("sns", "list_topics")]:
-        assert "no credential" in caller.call(service, operation)["Message"]
+    assert "no credential" in caller.call("sts", "get_session_token")["Message"]
+    # Unsigned calls, and clients with a key of their own, still reach the other services.
+    assert "AWS_ENDPOINT_URL" not in json.load(member.client("lambda").invoke(FunctionName=caller.name)["Payload"])
 
     attached = caller.iam.create_policy(PolicyName=caller.name, PolicyDocument=policy(("Deny", "iam:*", "*")))["Policy"]["Arn"]
     caller.iam.attach_role_policy(RoleName=caller.name, PolicyArn=attached)

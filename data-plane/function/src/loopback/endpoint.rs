@@ -30,8 +30,6 @@ const CONNECTIONS_MAX: usize = 8_192;
 const ACCEPT_BACKOFF: Duration = Duration::from_millis(50);
 /// Stands for `$LATEST`, which SDKs would escape in different ways.
 const LATEST_SEGMENT: &str = "latest";
-/// The path at which every call fails because the function has no credential.
-const NO_CREDENTIAL_PATH: &str = "/.no-credential";
 
 /// A request of an identified function.
 #[non_exhaustive]
@@ -79,11 +77,6 @@ impl LoopbackEndpoint {
         format!("http://{}/{}/{version}/{secret}", self.address, function.document.function_name)
     }
 
-    /// Returns a URL that rejects every call. It has no secret, because SDKs put it into presigned URLs.
-    pub(super) fn no_credential_url(&self) -> String {
-        format!("http://{}{NO_CREDENTIAL_PATH}", self.address)
-    }
-
     pub(super) fn served(&self) -> Option<Served> {
         self.source.load()
     }
@@ -100,9 +93,6 @@ impl LoopbackEndpoint {
 
     async fn respond(&self, services: &[Arc<dyn LoopbackService>], request: Request<Incoming>) -> Response<Bytes> {
         let (head, body) = request.into_parts();
-        if head.uri.path().starts_with(NO_CREDENTIAL_PATH) {
-            return CallError::no_credential().into_response(&head.headers);
-        }
         let found = self.served().and_then(|served| {
             let (function, rest) = self.authenticate(&served.snapshot, head.uri.path())?;
             let (service, path) =

@@ -40,16 +40,12 @@ pub(crate) fn add(endpoint: &LoopbackEndpoint, function: &LocalFunction, variabl
     if has_own_credentials(function) || variable(&function.document, ALL_SERVICES).is_some() {
         return;
     }
-    let [(key_variable, placeholder_id), _] = PLACEHOLDER_KEY;
+    let [(key_variable, _), _] = PLACEHOLDER_KEY;
     if !variables.contains_key(key_variable) && served.snapshot.function_role(function).is_some() {
         variables.extend(PLACEHOLDER_KEY.map(|(name, value)| (name.to_owned(), value.to_owned())));
     }
     // Without a key, the SDKs look for one elsewhere, and the function does not act as its role either.
     let Some(key_id) = variables.get(key_variable).cloned() else { return };
-    if key_id == placeholder_id {
-        // Otherwise, the SDKs would send the calls of all other services to AWS.
-        variables.entry(ALL_SERVICES.to_owned()).or_insert_with(|| endpoint.no_credential_url());
-    }
     let (url, tag) = (endpoint.url(&served.snapshot, function), key_tag(&key_id));
     for (id, service) in SERVICES {
         variables.entry(format!("{ALL_SERVICES}_{id}")).or_insert_with(|| format!("{url}{PREFIX}{tag}/{service}"));
