@@ -53,10 +53,11 @@ export function kindNumber(kind: KindName): Kind {
   return field(kind).number;
 }
 
-/** Returns the JSON form of a document, without `level`, which the leader sets. */
+/** Returns the JSON form of a document, without the leader's bookkeeping fields. */
 export function toDraft(kind: KindName, value: Message): JsonObject {
   const draft = toJson(field(kind).message as DescMessage, value) as JsonObject;
   delete draft.level;
+  delete draft.readOnlyFromVersion;
   return draft;
 }
 
