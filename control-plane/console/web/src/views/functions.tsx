@@ -18,6 +18,7 @@ import { Badge, Button, Card, Notice, Pre } from "../ui/basics";
 import type { Link } from "../ui/page";
 import { ErrorNotice, lazy } from "../ui/states";
 import { Collection } from "./collection";
+import { EventSources } from "./function/event-sources";
 import { Output } from "./function/output";
 import { Versions } from "./function/versions";
 import { FunctionUses } from "./used-by";
@@ -130,7 +131,7 @@ export function Functions({ path }: { path: string[] }) {
       initial={{ runtime: DEFAULT_RUNTIME }}
       create={async (draft) => change(await newFunction(draft, archive))}
       fields={<FunctionFields onArchive={setArchive} />}
-      tabs={[["code", "Code and test", CodeAndTest], ["output", "Output", Output], ["versions", "Versions", Versions], ["used-by", "Used by", FunctionUses]]}
+      tabs={[["code", "Code and test", CodeAndTest], ["output", "Output", Output], ["versions", "Versions", Versions], ["queues", "Queues", EventSources], ["used-by", "Used by", FunctionUses]]}
       Uses={FunctionUses}
     />
   );
