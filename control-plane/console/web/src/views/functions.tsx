@@ -19,6 +19,7 @@ import type { Link } from "../ui/page";
 import { ErrorNotice, lazy } from "../ui/states";
 import { Collection } from "./collection";
 import { EventSources } from "./function/event-sources";
+import { FunctionMetrics } from "./function/metrics";
 import { Output } from "./function/output";
 import { Versions } from "./function/versions";
 import { FunctionUses } from "./used-by";
@@ -58,7 +59,7 @@ function FunctionFields({ onArchive }: { onArchive: (archive?: File) => void }) 
         {isLocal && (
           <>
             <Numeric path="memorySize" label="Memory in MiB" placeholder="128" />
-            <Numeric path="reservedConcurrentExecutions" label="Processes per data node, at most" placeholder="10" />
+            <Numeric path="reservedConcurrentExecutions" label="Processes per data node, at most" placeholder="A share of the free capacity" />
             <Numeric path="provisionedConcurrentExecutions" label="Processes started in advance" placeholder="0" />
             <CredentialReference path="lambdaSettings.role" label="Role" roles={roles} none="None" hint="A role without a credential of its name uses the default credential." />
             <Text path="region" label="AWS region" placeholder="The account's region" />
@@ -131,7 +132,7 @@ export function Functions({ path }: { path: string[] }) {
       initial={{ runtime: DEFAULT_RUNTIME }}
       create={async (draft) => change(await newFunction(draft, archive))}
       fields={<FunctionFields onArchive={setArchive} />}
-      tabs={[["code", "Code and test", CodeAndTest], ["output", "Output", Output], ["versions", "Versions", Versions], ["queues", "Queues", EventSources], ["used-by", "Used by", FunctionUses]]}
+      tabs={[["code", "Code and test", CodeAndTest], ["output", "Output", Output], ["metrics", "Metrics", FunctionMetrics], ["versions", "Versions", Versions], ["queues", "Queues", EventSources], ["used-by", "Used by", FunctionUses]]}
       Uses={FunctionUses}
     />
   );

@@ -87,6 +87,7 @@ export function AlarmFields() {
         {!metric.by && <RequestScope />}
         {metric.by === By.NODE && <NodeScope />}
         {metric.by === By.TARGET && <Reference kind="vpcLink" path="dimensions.VpcLinkId" label="VPC link" option={byName} none="All VPC links" />}
+        {metric.by === By.ALL_FUNCTIONS && <Reference kind="function" path="dimensions.FunctionName" label="Function" option={(one) => one.functionName} none="All functions" />}
         {metric.by === By.WAF_RULE && <Reference kind="webAcl" path="dimensions.WebACL" label="Web ACL" option={(acl) => [acl.visibilityConfig?.metricName || acl.name, acl.name]} none="All web ACLs" />}
         <details class="wide"><summary>All dimensions</summary><Pairs path="dimensions" label="Dimensions" item="dimension" keyPlaceholder="Canary, NodeId, Rule or Target" /></details>
       </Section>

@@ -15,10 +15,10 @@ interface MetricType {
 const sum = (values: number[]) => values.reduce((total, value) => total + value, 0);
 
 /** Each request is a sample of 0 or 1. */
-function share(counted: (point: Point) => bigint | number | undefined, statistics = ["Sum", "Average"]): MetricType {
+function share(counted: (point: Point) => bigint | number | undefined, statistics = ["Sum", "Average"], samples = (point: Point): bigint | undefined => point.count): MetricType {
   const value = ([point]: Point[], statistic: string) => {
-    if (!point?.count) return undefined;
-    const [part, all] = [Number(counted(point) ?? 0), Number(point.count)];
+    if (!point || !samples(point)) return undefined;
+    const [part, all] = [Number(counted(point) ?? 0), Number(samples(point))];
     return { Sum: part, Average: part / all, SampleCount: all, Minimum: Number(part === all), Maximum: Number(part > 0) }[statistic];
   };
   return { statistics, value, unit: (statistic) => (statistic === "Average" ? "A share of all requests: 0.05 is 5%." : "Requests per period.") };
@@ -44,6 +44,9 @@ function gauge(by: By, measured: (point: Point) => bigint | number | undefined, 
   return { by, value, statistics: by === By.TARGET ? ["Minimum", "Average", "Maximum"] : ["Maximum", "Average", "Minimum", "Sum"] };
 }
 
+const invocations = (point: Point) => point.function?.invocations;
+const ofFunctions = (type: MetricType): MetricType => ({ ...type, by: By.ALL_FUNCTIONS });
+
 const TOTAL: MetricType = { statistics: ["Sum"] };
 const WAF: MetricType = { ...TOTAL, by: By.WAF_RULE };
 
@@ -68,6 +71,11 @@ export const METRICS: [name: string, label: string, type: MetricType][] = [
   ["ClientError", "WebSocket: client errors", TOTAL],
   ["ExecutionError", "WebSocket: execution errors", TOTAL],
   ["IntegrationError", "WebSocket: integration errors", TOTAL],
+  ["Errors", "Function: errors", ofFunctions(share((point) => point.function?.errors, undefined, invocations))],
+  ["Invocations", "Function: invocations", ofFunctions(share(invocations, ["Sum"], invocations))],
+  ["Throttles", "Function: throttles", ofFunctions(share((point) => point.function?.throttles))],
+  ["Duration", "Function: duration", ofFunctions(duration((point) => point.function?.duration))],
+  ["ConcurrentExecutions", "Function: concurrent executions", { ...gauge(By.ALL_FUNCTIONS, (point) => point.function?.concurrentExecutions), statistics: ["Maximum"] }],
   ["AllowedRequests", "Web ACL: allowed requests", WAF],
   ["BlockedRequests", "Web ACL: blocked requests", WAF],
   ["CountedRequests", "Web ACL: counted requests", WAF],

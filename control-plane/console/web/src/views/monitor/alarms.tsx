@@ -2,7 +2,7 @@ import type { JsonObject } from "@bufbuild/protobuf";
 import { Alarms as AlarmService, AlarmWebhooks, type AlarmActionLine } from "@gen/admin/v1/alarm_pb";
 import { Metrics } from "@gen/admin/v1/metrics_pb";
 import type { Alarm } from "@gen/model/v1/alarm_pb";
-import { Variant } from "@gen/telemetry/v1/telemetry_pb";
+import { By, Variant } from "@gen/telemetry/v1/telemetry_pb";
 import { Send } from "lucide";
 import { useAll, useNames, type Item } from "../../api/documents";
 import { call, collect } from "../../api/rpc";
@@ -30,15 +30,18 @@ const CHART_SECONDS_MAX = 14 * 86_400;
 const statisticOf = (alarm: Alarm) => alarm.extendedStatistic ?? alarm.statistic ?? "";
 const measure = (alarm: Alarm) => `${findMetric(alarm.metricName).label} (${statisticOf(alarm)})`;
 
+const functionHref = (name?: string) => href(name ? ["functions", name, "metrics"] : ["functions"]);
+
 function condition(alarm: Alarm): string {
   const sign = COMPARISONS.find(([name]) => name === alarm.comparisonOperator)?.[1];
   return `${measure(alarm)} ${sign} ${alarm.threshold} in ${alarm.datapointsToAlarm ? `${alarm.datapointsToAlarm} of ` : ""}${plural(alarm.evaluationPeriods, "period")} of ${alarm.period} s`;
 }
 
 function Target({ alarm, apiName }: { alarm: Alarm; apiName: (id: string) => string }) {
-  const { ApiId, ApiName, Stage, Method = "", Resource = "", ...others } = alarm.dimensions;
-  const parts = [ApiId ? apiName(ApiId) : ApiName, Stage, `${Method} ${Resource}`.trim(), ...Object.entries(others).map((pair) => pair.join(" "))];
+  const { FunctionName, ApiId, ApiName, Stage, Method = "", Resource = "", ...others } = alarm.dimensions;
+  const parts = [FunctionName, ApiId ? apiName(ApiId) : ApiName, Stage, `${Method} ${Resource}`.trim(), ...Object.entries(others).map((pair) => pair.join(" "))];
   const text = parts.filter(Boolean).join(" · ") || "The whole cluster";
+  if (FunctionName) return <a href={functionHref(FunctionName)}>{text}</a>;
   return ApiId ? <a href={href(["apis", ApiId, "metrics"], { stage: Stage })}>{text}</a> : <>{text}</>;
 }
 
@@ -49,12 +52,13 @@ function AlarmChart({ alarm, apiId }: { alarm: Alarm; apiId?: string }) {
   const variant = canarySuffix || dimensions.Canary === "true" ? Variant.CANARY : dimensions.Canary ? Variant.MAIN : Variant.UNSPECIFIED;
   const filter = { apiId, stage, variant, by, resource: dimensions.Route ?? dimensions.Resource, method: dimensions.Method, nodeId: dimensions.NodeId };
   const spanSeconds = period * Math.min(CHART_PERIODS, Math.floor(CHART_SECONDS_MAX / period));
-  const request = { ...filter, periodS: period, percentiles: alarm.extendedStatistic ? [Number(statistic.slice(1))] : [] };
+  const request = { ...filter, functionName: dimensions.FunctionName, executedVersion: dimensions.ExecutedVersion, periodS: period, percentiles: alarm.extendedStatistic ? [Number(statistic.slice(1))] : [] };
   const query = useQuery([request], (signal) => collect((pageToken) => call(Metrics.method.get, { ...request, spanMs: BigInt(spanSeconds * 1000), pageToken }, signal)), REFRESH_MS);
   const marks = useDeploymentMarks(apiId ? [{ id: apiId }] : []);
-  const errors = errorsHref(filter, useRange());
+  const range = useRange();
+  const [errors, linkText] = by === By.ALL_FUNCTIONS ? [functionHref(dimensions.FunctionName), "Show metrics"] : [errorsHref(filter, range), "Show errors"];
   return (
-    <Card title={measure(alarm)} actions={<a href={errors}>Show errors</a>}>
+    <Card title={measure(alarm)} actions={<a href={errors}>{linkText}</a>}>
       <Loaded query={query}>
         {({ items }) => {
           const { times } = timeline({ spanSeconds, periodSeconds: period });
@@ -74,10 +78,11 @@ function Delivery({ outcome, error }: AlarmActionLine) {
 }
 
 function History({ item: { value: alarm } }: { item: Item<"alarm"> }) {
-  const { alarmName, dimensions: { ApiId, ApiName }, namespace = "AWS/ApiGateway" } = alarm;
+  const { alarmName, dimensions: { ApiId, ApiName }, namespace } = alarm;
   const line = useAlarms().data?.find((one) => one.alarm?.alarmName === alarmName);
   const named = useAll("restApi").data?.filter((api) => api.name === ApiName) ?? [];
-  const hasChart = findMetric(alarm.metricName).value && namespace === "AWS/ApiGateway" && (!ApiName || named.length === 1);
+  const { by, value } = findMetric(alarm.metricName);
+  const hasChart = value && (!namespace || namespace === (by === By.ALL_FUNCTIONS ? "AWS/Lambda" : "AWS/ApiGateway")) && (!ApiName || named.length === 1);
   const facts = {
     State: line && <AlarmState state={line.stateValue} />,
     Watches: <Target alarm={alarm} apiName={useNames("restApi")} />,
@@ -121,11 +126,11 @@ function SendTest({ item: { value: alarm } }: { item: Item<"alarm"> }) {
   return <ActionButton label="Send a test" icon={Send} description="Each webhook receives one signed notification with the alarm's current state." run={run} />;
 }
 
-/** A chart's link preselects its metric, API and stage. */
+/** A chart's link preselects its metric, and its API and stage or its function. */
 function initialAlarm(query: URLSearchParams): JsonObject {
-  const { metric = "5XXError", statistic = "Sum", api, stage } = Object.fromEntries(query);
-  const dimensions = { ...(api && { ApiId: api }), ...(stage && { Stage: stage }) };
-  const threshold = metric.endsWith("Latency") ? 1000 : 0;
+  const { metric = "5XXError", statistic = "Sum", api, stage, functionName } = Object.fromEntries(query);
+  const dimensions = { ...(api && { ApiId: api }), ...(stage && { Stage: stage }), ...(functionName && { FunctionName: functionName }) };
+  const threshold = /(Latency|Duration)$/.test(metric) ? 1000 : 0;
   return { metricName: metric, [statisticField(statistic)]: statistic, dimensions, comparisonOperator: "GreaterThanThreshold", threshold, period: 60, evaluationPeriods: 1 };
 }
 
