@@ -201,7 +201,8 @@ async function remedies(ui) {
   await ui.follow("GET /v2/orders › Backend");
   assert.equal(await ui.field("Function").inputValue(), name);
   await ui.open(problems, "Create the function");
-  await ui.submit("Create", {}, "Created");
+  // A version that the machine lacks would be another problem.
+  await ui.submit("Create", { Runtime: `nodejs${parseInt(process.versions.node)}.x` }, "Created");
   await ui.open(problems);
   await ui.see("No problems");
   await ui.act("Clear");
