@@ -13,7 +13,7 @@ use sluice_plan::{
     error::{AdminError, Reason, describe_row},
 };
 use sluice_proto::{
-    model::{Function, IamRole},
+    model::{Function, FunctionVersion, IamRole},
     raft::{ManagementGrant, RowChange, Table, row_change},
 };
 
@@ -44,9 +44,17 @@ pub(crate) fn role_of_version<'a>(function: &'a Function, version: &str) -> Opti
     }
 }
 
-fn all_roles(function: &Function) -> BTreeSet<&str> {
-    let published = function.versions.keys().filter_map(|version| role_of_version(function, version));
-    published.chain(role_name(function)).collect()
+/// Returns the roles of `$LATEST` and of the added or replaced versions of `new`, except the role that `$LATEST` has in `old`.
+///
+/// A published version's role does not count as the function's, because that version's code cannot change.
+fn added_roles<'a>(old: &Function, new: &'a Function) -> BTreeSet<&'a str> {
+    let configuration =
+        |version: &FunctionVersion| FunctionVersion { policy: None, last_modified: None, ..version.clone() };
+    let added = new.versions.iter().filter(|(number, version)| {
+        old.versions.get(*number).is_none_or(|stored| configuration(stored) != configuration(version))
+    });
+    let roles = added.filter_map(|(number, _)| role_of_version(new, number)).chain(role_name(new));
+    roles.filter(|role| Some(*role) != role_name(old)).collect()
 }
 
 /// Checks that only admins change granted roles. If an admin deletes one, appends the grant's revocation to `rows`.
@@ -93,9 +101,42 @@ fn grant_with_policy(view: &StateView, policy: &str) -> Option<ManagementGrant> 
     })
 }
 
-/// Returns the grant of a role that the function `name` does not have yet, but has in `document`.
+/// Returns the grant of a role that `document` adds to the function `name`.
 fn grant_of_added_role(view: &StateView, name: &str, document: &[u8]) -> Option<ManagementGrant> {
     let (old, new) =
         (read::by_id::<Function>(view, name).unwrap_or_default(), read::decode::<Function>(Table::Function, document)?);
-    all_roles(&new).difference(&all_roles(&old)).find_map(|role| super::find(view, &grant_id(role)))
+    added_roles(&old, &new).into_iter().find_map(|role| super::find(view, &grant_id(role)))
+}
+
+#[cfg(test)]
+mod tests {
+    use sluice_proto::model::LambdaSettings;
+
+    use super::*;
+
+    /// Each version has a number, a role and a handler.
+    fn function(role: &str, versions: &[(&str, &str, &str)]) -> Function {
+        let settings = |role: &str| Some(LambdaSettings { role: Some(role.to_owned()), ..LambdaSettings::default() });
+        let versions = versions.iter().map(|&(number, role, handler)| {
+            let (lambda_settings, handler) = (settings(role), handler.to_owned());
+            (number.to_owned(), FunctionVersion { lambda_settings, handler, ..FunctionVersion::default() })
+        });
+        Function { lambda_settings: settings(role), versions: versions.collect(), ..Function::default() }
+    }
+
+    #[test]
+    fn the_role_of_a_published_version_does_not_pass_to_other_code() {
+        let first = ("1", "granted", "a");
+        let old = function("plain", &[first]);
+        for (new, is_added) in [
+            (function("plain", &[first]), false),
+            (function("plain", &[first, ("2", "plain", "b")]), false),
+            (function("granted", &[first]), true),
+            (function("plain", &[first, ("2", "granted", "b")]), true),
+            (function("plain", &[("1", "granted", "b")]), true),
+        ] {
+            let expected: BTreeSet<_> = is_added.then_some("granted").into_iter().collect();
+            assert_eq!(added_roles(&old, &new), expected, "{new:?}");
+        }
+    }
 }
