@@ -53,7 +53,8 @@ impl StackSnapshot {
     /// Returns the parameters in `query.names` that belong to the function's owner.
     ///
     /// # Errors
-    /// `PermissionDenied` unless the function's role may read them all. `InvalidArgument` if a name selects a version.
+    /// `PermissionDenied` unless the function's role may read them all. `InvalidArgument` if a name selects a version, or if the
+    /// operation is not one that reads them.
     pub fn read_parameters(&self, query: &ParameterQuery, address: SocketAddr) -> Result<Vec<StackParameter>, Status> {
         let function = query.function.clone().unwrap_or_default();
         self.read(|view| {
@@ -88,10 +89,11 @@ impl StackSnapshot {
             if found.is_empty() {
                 return Ok(found);
             }
-            let resources = if query.path.is_empty() {
-                found.iter().map(|one| one.arn.clone()).collect()
-            } else {
-                vec![arn(&query.path)]
+            // The operation becomes the IAM action, so a data node must not substitute another one that the role has.
+            let resources = match (query.operation.as_str(), query.path.as_str()) {
+                ("GetParameter" | "GetParameters", "") => found.iter().map(|one| one.arn.clone()).collect(),
+                ("GetParametersByPath", path) if !path.is_empty() => vec![arn(path)],
+                _ => return Err(Status::invalid_argument("The operation does not match the query for parameters")),
             };
             let action = |resource| IamAction { action: format!("ssm:{}", query.operation), resource };
             let actions: Vec<_> = resources.into_iter().map(action).collect();
