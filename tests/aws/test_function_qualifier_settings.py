@@ -140,6 +140,16 @@ def test_a_file_sets_the_settings_or_leaves_them(cluster, tmp_path):
         done = apply(**fields)
         assert done.returncode == 0, done.stdout + done.stderr
         assert (event_configs(client, name), provisioned(client, name)) == ({"live": (0, None)}, {"1": 1})
+    # The Lambda API adds times of modification, which are no difference, and which other changes retain.
+    live, first = {"FunctionName": name, "Qualifier": "live"}, {"FunctionName": name, "Qualifier": "1"}
+    times = [
+        client.put_function_event_invoke_config(**live, MaximumRetryAttempts=0)["LastModified"],
+        client.put_provisioned_concurrency_config(**first, ProvisionedConcurrentExecutions=1)["LastModified"],
+    ]
+    for fields in (settings, settings | {"timeout": 7}):
+        done = apply(**fields)
+        assert done.returncode == 0 and "lastModified" not in done.stdout + done.stderr, done.stdout + done.stderr
+        assert [client.get_function_event_invoke_config(**live)["LastModified"], client.get_provisioned_concurrency_config(**first)["LastModified"]] == times
     for qualifier, retries, error in [("beta", 0, "no version or alias"), ("live", 5, "expected 0 to 2")]:
         done = apply(eventInvokeConfigs={qualifier: {"maximumRetryAttempts": retries}})
         assert done.returncode != 0 and error in done.stderr

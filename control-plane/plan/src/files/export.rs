@@ -75,6 +75,11 @@ pub(super) fn function_spec(function: &Function) -> Value {
     for mapping in spec.get_mut("eventSourceMappings").and_then(Value::as_array_mut).into_iter().flatten() {
         without(mapping, &["uuid", "lastModified"]);
     }
+    for field in ["eventInvokeConfigs", "provisionedConcurrencyConfigs"] {
+        for (_, config) in spec.get_mut(field).and_then(Value::as_object_mut).into_iter().flatten() {
+            without(config, &["lastModified"]);
+        }
+    }
     spec
 }
 

@@ -52,6 +52,15 @@ pub(super) fn plan(planner: &mut Planner<'_>, object: &Object) -> Result<ObjectP
     if !has_aliases {
         desired.aliases = stored.aliases;
     }
+    // Only the Lambda API sets these times, so a spec without them changes nothing.
+    for (qualifier, config) in &mut desired.event_invoke_configs {
+        let before = stored.event_invoke_configs.get(qualifier);
+        config.last_modified = config.last_modified.or(before.and_then(|before| before.last_modified));
+    }
+    for (qualifier, config) in &mut desired.provisioned_concurrency_configs {
+        let before = stored.provisioned_concurrency_configs.get(qualifier);
+        config.last_modified = config.last_modified.or(before.and_then(|before| before.last_modified));
+    }
     if !has_event_configs {
         desired.event_invoke_configs = stored.event_invoke_configs;
     }
