@@ -76,8 +76,13 @@ impl Capacity {
     }
 
     /// Returns whether another call of `wanting` would get a process at once, after the `expected` calls of each pool.
+    ///
+    /// The waiting calls of other pools do not count: those pools have already started every process that they want and may have.
     pub(super) fn has_process(&self, pools: &[&Pool], wanting: &Pool, expected: Count<'_>) -> bool {
-        let needed = |pool: &Pool| pool.needed() + expected(pool);
+        let needed = |pool: &Pool| {
+            let present = if std::ptr::eq(pool, wanting) { pool.needed() } else { pool.busy() };
+            present + expected(pool)
+        };
         // Even a provisioned process makes way for a function that has none.
         let count = |pool: &Pool| if wanting.running == 0 { needed(pool) } else { needed(pool).max(occupied(pool)) };
         needed(wanting) < wanting.live()
@@ -154,7 +159,7 @@ fn headroom(pools: &[&Pool], wanting: &Pool, count: Count<'_>, size: Size) -> u6
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::pool::tests::function;
+    use crate::pool::tests::{call, function};
 
     /// Lets each pool in turn start as many processes as it may.
     fn fill(capacity: &Capacity, reservations: &[Option<i32>]) -> Vec<Pool> {
@@ -196,6 +201,20 @@ mod tests {
             let capacity = Capacity { processes_max, ..Capacity::default() };
             let admitted = (0..200).take_while(|batches| capacity.admits_batch(&[&pool], &pool, &|_| *batches));
             assert_eq!(admitted.count(), expected, "{processes_max}");
+        }
+    }
+
+    #[test]
+    fn calls_that_wait_for_another_function_do_not_stop_batches() {
+        let capacity = Capacity { processes_max: 16, ..Capacity::default() };
+        let worker = Pool::new(function(None, None));
+        for (reserved, expected) in [(Some(1), true), (None, true), (Some(16), false)] {
+            let mut busy = fill(&capacity, &[reserved]).remove(0);
+            for _ in 0..100 {
+                assert!(busy.take(call("waiting").0).is_none());
+            }
+            assert_eq!(capacity.has_process(&[&busy], &worker, &|_| 0), expected, "{reserved:?}");
+            assert!(!capacity.has_process(&[&busy], &busy, &|_| 0), "{reserved:?}");
         }
     }
 

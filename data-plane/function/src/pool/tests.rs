@@ -17,7 +17,7 @@ pub(crate) fn function(most: Option<i32>, ahead: Option<i32>) -> Arc<LocalFuncti
 }
 
 /// Returns a call with request ID `id`, and the receiver for its outcome.
-fn call(id: &str) -> (Call, oneshot::Receiver<Outcome>) {
+pub(crate) fn call(id: &str) -> (Call, oneshot::Receiver<Outcome>) {
     let event = LocalEvent { payload: Bytes::new(), request_id: id.to_owned(), ..LocalEvent::default() };
     let (reply, outcome) = crate::metrics::FunctionMetrics::default().channel(&function(None, None), None, &event);
     (Call { wait: ProcessWait::default(), is_nested: false, function: function(None, None), event, reply }, outcome)
