@@ -145,6 +145,12 @@ def test_output_that_fills_the_pipe_stays_whole_and_in_order(cluster):
     assert [message.split("\t")[-1] for message in output] == [text for digit in "0123" for text in (digit * 10000, f"{digit}\n" * 20000)]
 
 
+def test_an_error_that_refers_to_itself_is_logged(cluster):
+    code = "exports.handler = async () => { const error = new Error('looped'); throw Object.assign(error, { body: 'x'.repeat(2e5), error }) }"
+    rid, messages = Function(cluster, {"index.js": code}).run()
+    assert_match(messages, reported(rid, '.*Invoke Error .*"errorMessage":"looped".*', end=COLD))
+
+
 def test_each_process_has_a_stream(cluster):
     function, logs = Function(cluster), cluster.client("logs")
     with ThreadPoolExecutor() as pool:
@@ -212,6 +218,13 @@ def test_ruby_records(cluster):
     function.client.update_function_configuration(FunctionName=function.name, LoggingConfig={"LogFormat": "JSON"})
     rid, (_, record, _) = function.run()
     assert {"level": "WARN", "message": "é\nb", "requestId": rid}.items() <= json.loads(record).items()
+
+
+@pytest.mark.skipif(not shutil.which("ruby"), reason="ruby is not installed")
+def test_ruby_leaves_the_version_of_logger_to_the_function(cluster):
+    code = "def handler(event:, context:)\n  puts Gem.loaded_specs.key?('logger')\n  Logger.new($stdout).warn('late')\nend\n"
+    rid, messages = Function(cluster, {"index.rb": code}, Runtime="ruby3.3").run()
+    assert_match(messages[-4:-2], ["false", rf"W, \[.*\]  WARN {rid} -- : late"])
 
 
 @pytest.mark.skipif(not shutil.which("javac"), reason="javac is not installed")

@@ -44,8 +44,11 @@ function errorFields(error, traceKey) {
 
 /** Serializes `value` with its errors, which JSON would reduce to `{}`. Returns `undefined` if it has a cycle or a BigInt. */
 function toJson(value, traceKey) {
+  // An error has only one copy, so that JSON detects a cycle through it before the copies exhaust the memory.
+  const copies = new Map();
+  const copy = (error) => copies.get(error) ?? copies.set(error, { ...errorFields(error, traceKey), ...error }).get(error);
   try {
-    return JSON.stringify(value, (_, field) => (field instanceof Error ? { ...errorFields(field, traceKey), ...field } : field));
+    return JSON.stringify(value, (_, field) => (field instanceof Error ? copy(field) : field));
   } catch {
     return undefined;
   }

@@ -84,12 +84,19 @@ module SluiceRuntime
     end
   end
 
+  # Patches Logger when the function loads it. Loading it earlier would activate a version that the function's Gemfile may reject.
   def self.redirect_loggers
-    require 'logger'
-    Logger.prepend(Log::Redirection)
-  rescue LoadError
-    # The library is optional from Ruby 4 on.
-    nil
+    return Logger.prepend(Log::Redirection) if defined?(Logger)
+
+    # As on Lambda, a function can use Logger without requiring it.
+    Object.autoload(:Logger, 'logger')
+    name = Module.instance_method(:name)
+    TracePoint.new(:end) do |trace|
+      next unless name.bind_call(trace.self) == 'Logger' && trace.self.const_defined?(:LogDevice, false)
+
+      trace.self.prepend(Log::Redirection)
+      trace.disable
+    end.enable
   end
 
   # Loads `FILE.METHOD` or `FILE.CLASS.METHOD`.
