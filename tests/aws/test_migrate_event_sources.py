@@ -1,7 +1,12 @@
 """`sluice migrate aws` for event source mappings. A second Sluice stands in for AWS; its mappings stay disabled, because it has no queues."""
 
+import contextlib
+import json
+from types import SimpleNamespace
+
 import pytest
 from aws_proxy import aws_proxy
+from daemons import Node
 from harness import ACCOUNT, REGION, start_cluster
 from lambda_support import definition, deploy, unique
 from migrate_support import migrate, run
@@ -63,3 +68,25 @@ def test_workers_are_copied_with_disabled_mappings_that_stay_enabled_later(moto_
     copy = client.get_event_source_mapping(UUID=uuid)
     assert (copy["State"], copy["BatchSize"]) == ("Enabled", 4)
     client.delete_function(FunctionName=worker)
+
+
+def test_a_cluster_below_level_4_gets_the_rest_and_a_warning_for_each_omission(aws, tmp_path):
+    worker, _ = aws.create("worker", Publish=True)
+    connect(aws, worker, "jobs")
+    aws.functions.put_function_event_invoke_config(FunctionName=worker, MaximumRetryAttempts=1)
+    aws.functions.put_provisioned_concurrency_config(FunctionName=worker, Qualifier="1", ProvisionedConcurrentExecutions=1)
+    aws.functions.create_alias(FunctionName=worker, Name="live", FunctionVersion="1")
+    api_id = aws.cluster.client("apigatewayv2").create_api(Name="http", ProtocolType="HTTP", Target="http://127.0.0.1:9")["ApiId"]
+    with contextlib.ExitStack() as stack:
+        control = Node(stack, tmp_path / "control", "control", "--development")
+        control.start("--bootstrap", "--plaintext", "--max-feature-level=3").wait_until_ready()
+        control.cli("account", "set", "--region", "eu-west-3")
+        target = SimpleNamespace(ready={"admin": [control.urls["admin"]]})
+        done = run(target, "--endpoint-url", aws.proxy.url, "-o", "json")
+        assert done.returncode == 0, done.stdout + done.stderr
+        report = json.loads(done.stdout)
+        assert {worker, api_id} <= {item["id"] for item in report["items"] if item["effect"] == "created"}
+        omitted = [found["message"] for found in report["diagnostics"] if found["code"] == "level-too-low"]
+        for what in (f"region {REGION}", ":jobs", "asynchronous invocation", "provisioned concurrency"):
+            assert sum(what in message for message in omitted) == 1, omitted
+        assert not {"mapping-disabled", "provisioned-per-node"} & {found["code"] for found in report["diagnostics"]}

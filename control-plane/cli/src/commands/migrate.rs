@@ -38,6 +38,7 @@ use self::{
 };
 use crate::{
     client::session::Session,
+    commands::admin::cluster::cluster_status,
     error::{CliError, Exit},
 };
 
@@ -101,6 +102,7 @@ impl Command {
             function_arns: BTreeMap::new(),
             event_sources: EventSources::default(),
             account: target.account().await?,
+            level: cluster_status(session).await?.level,
             available: BTreeMap::new(),
             report: Report::default(),
         };

@@ -124,8 +124,11 @@ async fn copy_function(
     if let Some(existing) = &existing {
         retain_local_state(&mut desired, existing);
     }
+    desired.event_source_mappings.retain(|mapping| {
+        migration.check_level_4(&format!("the mapping of {}", mapping.event_source_arn), "migrate again", item)
+    });
     event_sources::merge(&mut desired, existing.as_ref(), item);
-    qualifier_settings::copy(migration.aws, function.arn, &mut desired, existing.as_ref(), item).await?;
+    qualifier_settings::copy(migration, function.arn, &mut desired, existing.as_ref(), item).await?;
     let owner = function.arn.split(':').nth(4).unwrap_or_default();
     if !has_policy(&desired) {
         let message = "the function has no resource policy, so every API of this cluster can invoke it";

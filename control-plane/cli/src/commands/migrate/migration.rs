@@ -7,7 +7,7 @@ use std::{
 
 use bytes::Bytes;
 use serde_json::Value;
-use sluice_model::{AwsAccount, ids::ACCOUNT_ID, limits::PAGE_SIZE_MAX};
+use sluice_model::{AwsAccount, ids::ACCOUNT_ID, level::FOURTH, limits::PAGE_SIZE_MAX};
 use sluice_proto::{
     admin::{Delete, GetRequest, ImportStart, ListRequest, operation},
     model::{Account, Diagnostic, Kind, Ref, document},
@@ -47,6 +47,8 @@ pub(super) struct Migration<'a> {
     pub(super) event_sources: EventSources,
     /// The cluster's account settings.
     pub(super) account: Account,
+    /// The cluster's feature level.
+    pub(super) level: u32,
     /// Whether each dependency processed so far, such as a certificate or web ACL, is available in the cluster. Indexed by kind and key.
     pub(super) available: BTreeMap<(Kind, String), bool>,
     pub(super) report: Report,
@@ -60,6 +62,17 @@ impl Migration<'_> {
     /// Returns the region in `arn`, unless it is the cluster's.
     pub(super) fn other_region(&self, arn: &str) -> Option<String> {
         arn.split(':').nth(3).filter(|region| *region != self.aws_account().region()).map(str::to_owned)
+    }
+
+    /// Returns whether the cluster can store `what`, which needs feature level 4. Otherwise warns that it is not copied.
+    ///
+    /// The cluster's own check is not enough, because a leader of an older release ignores the fields that it does not know.
+    pub(super) fn check_level_4(&self, what: &str, remedy: &str, item: &mut Item) -> bool {
+        if self.level < FOURTH {
+            let message = format!("{what} is not copied, because the cluster has feature level {}", self.level);
+            item.warn("level-too-low", message, format!("upgrade all nodes to release 0.4.0, then {remedy}"));
+        }
+        self.level >= FOURTH
     }
 
     pub(super) fn includes(&self, api_id: &str) -> bool {

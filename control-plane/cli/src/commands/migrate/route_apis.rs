@@ -102,9 +102,13 @@ async fn copy_stage(
 
     let deployment = stages::deployment(api_id, definition.deployment_id(), &stage);
     // The region is not part of the deployment's ID, and an earlier copy retains its own.
-    if !local.exists && Protocol::from_api(&definition.api) == Protocol::Http {
-        definition.api.region =
-            Some(migration.aws.region.clone()).filter(|one| one != migration.aws_account().region());
+    let region = &migration.aws.region;
+    if !local.exists
+        && Protocol::from_api(&definition.api) == Protocol::Http
+        && region != migration.aws_account().region()
+        && migration.check_level_4(&format!("the API's region {region}"), "delete the copy and migrate again", item)
+    {
+        definition.api.region = Some(region.clone());
     }
     let desired = stages::desired_stage(stage, &deployment, existing.clone().unwrap_or_default());
     let effect = Effect::between(existing.as_ref(), &desired);

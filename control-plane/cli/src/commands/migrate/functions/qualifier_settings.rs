@@ -14,6 +14,7 @@ use crate::{
     commands::migrate::{
         aws::{AwsClient, DENIED, NOT_FOUND},
         members::text,
+        migration::Migration,
         report::Item,
     },
     error::CliError,
@@ -21,12 +22,13 @@ use crate::{
 
 /// Sets the settings of `desired`, which has all of its versions and aliases. Provisioned concurrency that `existing` has remains.
 pub(super) async fn copy(
-    aws: &AwsClient,
+    migration: &Migration<'_>,
     arn: &str,
     desired: &mut Function,
     existing: Option<&Function>,
     item: &mut Item,
 ) -> Result<(), CliError> {
+    let aws = migration.aws;
     let path = ["2019-09-25", "functions", arn, "event-invoke-config", "list"];
     let mut events = match read(aws, arn, &path, None, "FunctionEventInvokeConfigs", item).await? {
         Some(objects) => {
@@ -34,7 +36,10 @@ pub(super) async fn copy(
         }
         None => existing.map(|existing| existing.event_invoke_configs.clone()).unwrap_or_default(),
     };
-    events.retain(|qualifier, _| has_qualifier(desired, qualifier));
+    events.retain(|qualifier, _| {
+        let what = format!("the asynchronous invocation configuration of {qualifier}");
+        has_qualifier(desired, qualifier) && migration.check_level_4(&what, "migrate again", item)
+    });
     let mut provisioned = existing.map(|existing| existing.provisioned_concurrency_configs.clone()).unwrap_or_default();
     provisioned.retain(|qualifier, _| has_qualifier(desired, qualifier));
     let path = ["2019-09-30", "functions", arn, "provisioned-concurrency"];
@@ -42,7 +47,11 @@ pub(super) async fn copy(
     for (qualifier, object) in objects.into_iter().flatten() {
         let count =
             integer(&object["RequestedProvisionedConcurrentExecutions"]).unwrap_or(0).min(*FUNCTION_PROCESSES.end());
-        if count > 0 && has_qualifier(desired, &qualifier) && !provisioned.contains_key(&qualifier) {
+        if count > 0
+            && has_qualifier(desired, &qualifier)
+            && !provisioned.contains_key(&qualifier)
+            && migration.check_level_4(&format!("the provisioned concurrency of {qualifier}"), "migrate again", item)
+        {
             let message = format!("every data node starts the {count} provisioned processes of {qualifier}");
             item.warn(
                 "provisioned-per-node",
