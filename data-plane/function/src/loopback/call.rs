@@ -6,7 +6,7 @@ use bytes::Bytes;
 use http::{HeaderMap, HeaderName, HeaderValue, Method, Response, StatusCode, header};
 use serde_json::json;
 use sluice_compile::{LocalFunction, Snapshot};
-use sluice_model::function::role_name;
+use sluice_model::{function::role_name, owner::OwnerId};
 use sluice_proto::{raft::Table, sync::CallingFunction};
 
 use super::syntax::SignatureScope;
@@ -41,14 +41,18 @@ impl AwsCall {
         })
     }
 
+    /// Returns the owner of the calling function.
+    pub(super) fn owner(&self) -> OwnerId {
+        self.snapshot.teams.owner_id(Table::Function, &self.function.document.function_name)
+    }
+
     /// Describes the caller to a control node.
     pub(super) fn caller(&self) -> CallingFunction {
-        let name = &self.function.document.function_name;
         CallingFunction {
-            name: name.clone(),
+            name: self.function.document.function_name.clone(),
             version: self.function.version.to_string(),
             role_name: role_name(&self.function.document).unwrap_or_default().to_owned(),
-            owner_id: self.snapshot.teams.owner_id(Table::Function, name).to_string(),
+            owner_id: self.owner().to_string(),
             region: self.region.clone(),
         }
     }

@@ -7,20 +7,21 @@ use http::{Response, StatusCode};
 use rand::seq::SliceRandom as _;
 use sluice_follow::ControlNodes;
 use sluice_identity::Channel;
+use sluice_model::owner::OwnerId;
 use sluice_proto::sync::{ManagementCall, ParameterQuery, StackParameter};
 use sluice_rpc::sync::function_calls_client::FunctionCallsClient;
-use tokio::sync::Semaphore;
 use tokio::time::{Instant, timeout_at};
 use tonic::{Code, Status};
 
 use super::call::{AwsCall, CallError, CallResult};
+use super::shared_pool::SharedPool;
 
 /// The timeout of a management call. A stack's transform or an import can take minutes.
 const MANAGEMENT_TIMEOUT: Duration = Duration::from_secs(180);
 /// The timeout of a read of parameters. It leaves a function with the default timeout time to use the cached result.
 const PARAMETER_TIMEOUT: Duration = Duration::from_secs(2);
-/// The limit on concurrent management calls, and separately on reads of parameters. Further calls wait.
-const CALLS_MAX: usize = 32;
+/// The limit on concurrent management calls, and separately on reads of parameters. Calls beyond an owner's share wait.
+const CALLS_MAX: u64 = 32;
 const REPLY_BYTES_MAX: usize = 32 << 20;
 
 type Client = FunctionCallsClient<Channel>;
@@ -32,14 +33,14 @@ pub struct ControlClient {
     configured: Vec<String>,
     /// The channel to the control node that responded last.
     current: Mutex<Option<Channel>>,
-    management_calls: Semaphore,
-    parameter_reads: Semaphore,
+    management_calls: SharedPool,
+    parameter_reads: SharedPool,
 }
 
 impl ControlClient {
     /// Creates a client that tries the discovered `nodes` first, then the `configured` addresses. `nodes` is `None` on a standalone node.
     pub fn new(nodes: Option<ControlNodes>, configured: Vec<String>) -> Self {
-        let [management_calls, parameter_reads] = [CALLS_MAX; 2].map(Semaphore::new);
+        let [management_calls, parameter_reads] = [CALLS_MAX; 2].map(SharedPool::new);
         Self { nodes, configured, current: Mutex::default(), management_calls, parameter_reads }
     }
 
@@ -60,7 +61,7 @@ impl ControlClient {
         };
         let send = |mut client: Client, message: ManagementCall| async move { client.manage(message).await };
         let reply = self
-            .call(message, &self.management_calls, MANAGEMENT_TIMEOUT, send)
+            .call(message, &self.management_calls, &call.owner(), MANAGEMENT_TIMEOUT, send)
             .await
             .map_err(|status| call_error(&status))?;
         let status = u16::try_from(reply.status).unwrap_or_default();
@@ -77,16 +78,21 @@ impl ControlClient {
             .map_err(|error| CallError::unavailable(format!("The control node's response is invalid: {error}")))
     }
 
-    pub(super) async fn read_parameters(&self, query: ParameterQuery) -> Result<Vec<StackParameter>, Status> {
+    pub(super) async fn read_parameters(
+        &self,
+        owner: &OwnerId,
+        query: ParameterQuery,
+    ) -> Result<Vec<StackParameter>, Status> {
         let send = |mut client: Client, query: ParameterQuery| async move { client.read_parameters(query).await };
-        Ok(self.call(query, &self.parameter_reads, PARAMETER_TIMEOUT, send).await?.parameters)
+        Ok(self.call(query, &self.parameter_reads, owner, PARAMETER_TIMEOUT, send).await?.parameters)
     }
 
     /// Sends `message` to the first control node that accepts it.
     async fn call<M: Clone, R, F>(
         &self,
         message: M,
-        permits: &Semaphore,
+        permits: &SharedPool,
+        owner: &OwnerId,
         timeout: Duration,
         send: impl Fn(Client, M) -> F,
     ) -> Result<R, Status>
@@ -94,7 +100,7 @@ impl ControlClient {
         F: Future<Output = Result<tonic::Response<R>, Status>>,
     {
         let deadline = Instant::now() + timeout;
-        let permit = timeout_at(deadline, permits.acquire()).await;
+        let permit = timeout_at(deadline, permits.acquire(owner)).await;
         let _permit = permit.map_err(|_| Status::unavailable("the data node has too many calls to it in flight"))?;
         let (mut next, mut addresses) = (self.current().clone(), self.addresses().into_iter());
         let mut failure = Status::unavailable("no control node is reachable");

@@ -4,29 +4,38 @@
 
 use std::convert::Infallible;
 use std::net::{Ipv4Addr, SocketAddr};
-use std::sync::Arc;
+use std::sync::{Arc, OnceLock};
 use std::time::Duration;
 use std::{fmt, io};
 
 use bytes::Bytes;
 use futures_util::future::BoxFuture;
-use http::{Request, Response, request::Parts};
+use http::{HeaderValue, Request, Response, header, request::Parts};
 use http_body_util::Full;
 use hyper::{body::Incoming, server::conn::http1, service::service_fn};
-use hyper_util::rt::TokioIo;
+use hyper_util::rt::{TokioIo, TokioTimer};
 use ring::hmac;
 use sluice_compile::{LocalFunction, Snapshot};
 use sluice_http_client::cluster_ports::LoopbackPortGuard;
 use sluice_model::function::{LATEST, role_name};
 use sluice_pipeline::{Served, SnapshotSource};
 use sluice_proto::raft::Table;
-use tokio::{net::TcpListener, task::JoinSet};
+use tokio::net::{TcpListener, TcpStream};
+use tokio::{task::JoinSet, time::timeout};
 use tokio_util::sync::CancellationToken;
 
 use super::call::CallError;
+use super::shared_pool::{PoolPermit, SharedPool};
 
 /// The maximum number of concurrent HTTP connections. Further connections wait.
 const CONNECTIONS_MAX: usize = 8_192;
+/// The number of connections that stay open between requests, of which each owner has a fair share. The others close after one response.
+const PERSISTENT_CONNECTIONS_MAX: u64 = 4_096;
+/// The timeout for the first byte of a connection, which counts against no owner's share until it has a request.
+const FIRST_BYTE_TIMEOUT: Duration = Duration::from_secs(5);
+/// The timeout for the head of the next request. A request fails if it is sent just as the connection closes, so this is longer than
+/// SDKs retain an idle connection (60 to 90 s, if they have a limit), and is not a round interval at which a schedule might call.
+const IDLE_TIMEOUT: Duration = Duration::from_secs(350);
 const ACCEPT_BACKOFF: Duration = Duration::from_millis(50);
 /// Stands for `$LATEST`, which SDKs would escape in different ways.
 const LATEST_SEGMENT: &str = "latest";
@@ -90,21 +99,6 @@ impl LoopbackEndpoint {
         hmac::verify(&self.key, &subject(snapshot, &function), &hex::decode(secret).ok()?).ok()?;
         Some((function, rest))
     }
-
-    async fn respond(&self, services: &[Arc<dyn LoopbackService>], request: Request<Incoming>) -> Response<Bytes> {
-        let (head, body) = request.into_parts();
-        let found = self.served().and_then(|served| {
-            let (function, rest) = self.authenticate(&served.snapshot, head.uri.path())?;
-            let (service, path) =
-                services.iter().find_map(|service| Some((service, rest.strip_prefix(service.prefix())?)))?;
-            Some((service, served, function, path.to_owned()))
-        });
-        let Some((service, served, function, path)) = found else {
-            let message = "This URL is not valid. It may belong to a function that was deleted, or that has another role or owner now";
-            return CallError::denied(message).into_response(&head.headers);
-        };
-        service.respond(LoopbackCall { served, function, path, head, body }).await
-    }
 }
 
 /// Returns the text that a function's secret authenticates.
@@ -145,7 +139,7 @@ impl LoopbackListener {
 
     /// Passes each call to the first of `services` whose prefix matches, until `stop`.
     pub async fn serve(self, services: Arc<[Arc<dyn LoopbackService>]>, stop: CancellationToken) {
-        let mut connections = JoinSet::new();
+        let (mut connections, persistent) = (JoinSet::new(), SharedPool::new(PERSISTENT_CONNECTIONS_MAX));
         loop {
             // All branches are cancel-safe.
             let accepted = tokio::select! {
@@ -158,17 +152,73 @@ impl LoopbackListener {
                 continue;
             };
             drop(socket.set_nodelay(true));
-            let (endpoint, services) = (self.endpoint(), Arc::clone(&services));
-            let service = service_fn(move |request| respond(Arc::clone(&endpoint), Arc::clone(&services), request));
-            connections.spawn(http1::Builder::new().serve_connection(TokioIo::new(socket), service));
+            let connection = Connection {
+                endpoint: self.endpoint(),
+                services: Arc::clone(&services),
+                persistent: persistent.clone(),
+                permit: OnceLock::new(),
+            };
+            connections.spawn(connection.serve(socket));
         }
     }
 }
 
-fn respond(
+/// The state of an accepted connection.
+struct Connection {
     endpoint: Arc<LoopbackEndpoint>,
     services: Arc<[Arc<dyn LoopbackService>]>,
-    request: Request<Incoming>,
-) -> BoxFuture<'static, Result<Response<Full<Bytes>>, Infallible>> {
-    Box::pin(async move { Ok(endpoint.respond(&services, request).await.map(Full::new)) })
+    persistent: SharedPool,
+    /// Set by the first request, if it identifies a function whose owner may have another persistent connection.
+    permit: OnceLock<PoolPermit>,
+}
+
+impl Connection {
+    async fn serve(self, socket: TcpStream) {
+        let mut first = [0_u8; 1];
+        let has_data = matches!(timeout(FIRST_BYTE_TIMEOUT, socket.peek(&mut first)).await, Ok(Ok(1)));
+        if has_data {
+            drop(Arc::new(self).serve_http(socket).await);
+        }
+    }
+
+    fn serve_http(self: Arc<Self>, socket: TcpStream) -> BoxFuture<'static, hyper::Result<()>> {
+        let service = service_fn(move |request| Arc::clone(&self).respond(request));
+        let mut builder = http1::Builder::new();
+        builder.timer(TokioTimer::new()).header_read_timeout(IDLE_TIMEOUT);
+        Box::pin(builder.serve_connection(TokioIo::new(socket), service))
+    }
+
+    fn respond(
+        self: Arc<Self>,
+        request: Request<Incoming>,
+    ) -> BoxFuture<'static, Result<Response<Full<Bytes>>, Infallible>> {
+        Box::pin(async move {
+            let mut response = self.dispatch(request).await;
+            if self.permit.get().is_none() {
+                response.headers_mut().insert(header::CONNECTION, HeaderValue::from_static("close"));
+            }
+            Ok(response.map(Full::new))
+        })
+    }
+
+    async fn dispatch(&self, request: Request<Incoming>) -> Response<Bytes> {
+        let (head, body) = request.into_parts();
+        let found = self.endpoint.served().and_then(|served| {
+            let (function, rest) = self.endpoint.authenticate(&served.snapshot, head.uri.path())?;
+            let (service, path) =
+                self.services.iter().find_map(|service| Some((service, rest.strip_prefix(service.prefix())?)))?;
+            Some((service, served, function, path.to_owned()))
+        });
+        let Some((service, served, function, path)) = found else {
+            let message = "This URL is not valid. It may belong to a function that was deleted, or that has another role or owner now";
+            return CallError::denied(message).into_response(&head.headers);
+        };
+        if self.permit.get().is_none() {
+            let owner = served.snapshot.teams.owner_id(Table::Function, &function.document.function_name);
+            if let Some(permit) = self.persistent.try_acquire(&owner, 1) {
+                drop(self.permit.set(permit));
+            }
+        }
+        service.respond(LoopbackCall { served, function, path, head, body }).await
+    }
 }

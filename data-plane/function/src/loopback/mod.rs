@@ -12,5 +12,6 @@ mod invoke;
 pub(crate) mod outside;
 mod parameters;
 pub(crate) mod services;
+mod shared_pool;
 mod syntax;
 pub(crate) mod variables;

@@ -48,7 +48,7 @@ impl ParameterReader {
             return outside.relay(call, call.body.clone()).await?.ok_or_else(CallError::no_credential);
         }
         let input: Input = serde_json::from_slice(&call.body).map_err(|error| invalid(&error.to_string()))?;
-        let found = self.read(control, query(call, operation, &input)?).await?;
+        let found = self.read(control, call, query(call, operation, &input)?).await?;
         if found.is_empty()
             && let Some(response) = outside.relay(call, call.body.clone()).await?
         {
@@ -66,9 +66,14 @@ impl ParameterReader {
         }
     }
 
-    async fn read(&self, control: &ControlClient, query: ParameterQuery) -> Result<Vec<StackParameter>, CallError> {
+    async fn read(
+        &self,
+        control: &ControlClient,
+        call: &AwsCall,
+        query: ParameterQuery,
+    ) -> Result<Vec<StackParameter>, CallError> {
         let key = format!("{query:?}");
-        let result = control.read_parameters(query).await;
+        let result = control.read_parameters(&call.owner(), query).await;
         let mut cache = self.cache.lock().unwrap_or_else(PoisonError::into_inner);
         match result {
             Ok(found) => {

@@ -1,6 +1,5 @@
 //! Reads a function's AWS call, and decides who serves it.
 
-use std::sync::{Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
 
 use bytes::Bytes;
@@ -8,7 +7,7 @@ use futures_util::future::BoxFuture;
 use http::{Method, Response, StatusCode};
 use http_body_util::{BodyExt as _, Limited};
 use hyper::body::{Body as _, Incoming};
-use sluice_model::{check::account::is_region, fair_share::FairShare, function::role_name, owner::OwnerId};
+use sluice_model::{check::account::is_region, function::role_name};
 use sluice_proto::raft::Table;
 use tokio::time::timeout;
 
@@ -18,6 +17,7 @@ use super::endpoint::{LoopbackCall, LoopbackService};
 use super::invoke::{Invoker, PAYLOAD_BYTES_MAX};
 use super::outside::OutsideClient;
 use super::parameters::ParameterReader;
+use super::shared_pool::SharedPool;
 use super::syntax::{InvokeTarget, split_path};
 use super::variables::{PREFIX, SERVICES, key_tag};
 use crate::{handle::Functions, logs::Logs};
@@ -34,7 +34,7 @@ pub struct AwsServices {
     parameters: ParameterReader,
     control: ControlClient,
     outside: OutsideClient,
-    budget: Mutex<FairShare<OwnerId>>,
+    budget: SharedPool,
 }
 
 impl LoopbackService for AwsServices {
@@ -53,7 +53,7 @@ impl LoopbackService for AwsServices {
 impl AwsServices {
     /// Creates the services of the node that runs `functions`.
     pub fn new(functions: &Functions, logs: Logs, control: ControlClient, outside: OutsideClient) -> Self {
-        let (invoker, budget) = (Invoker::new(functions, logs), Mutex::new(FairShare::new(BUDGET_BYTES)));
+        let (invoker, budget) = (Invoker::new(functions, logs), SharedPool::new(BUDGET_BYTES));
         Self { invoker, parameters: ParameterReader::default(), control, outside, budget }
     }
 
@@ -61,7 +61,11 @@ impl AwsServices {
         let snapshot = served.snapshot;
         let owner = snapshot.teams.owner_id(Table::Function, &function.document.function_name);
         let bytes = body.size_hint().exact().unwrap_or(u64::MAX).clamp(CALL_BYTES_MIN, PAYLOAD_BYTES_MAX as u64);
-        let _reservation = self.reserve(owner, bytes)?;
+        // Never waits, because the calls in flight may be waiting for this one.
+        let _permit = self
+            .budget
+            .try_acquire(&owner, bytes)
+            .ok_or_else(|| CallError::throttled("The data node has too many AWS calls of functions in flight"))?;
         let body = read(body).await?;
         let [tag, name, rest] = split_path(&path);
         let service = SERVICES.into_iter().map(|(_, service)| service).find(|service| *service == name);
@@ -94,32 +98,6 @@ impl AwsServices {
             },
             _ => self.control.manage(&call).await,
         }
-    }
-
-    fn budget(&self) -> MutexGuard<'_, FairShare<OwnerId>> {
-        self.budget.lock().unwrap_or_else(PoisonError::into_inner)
-    }
-
-    /// Never waits, because the calls in flight may be waiting for this one.
-    fn reserve(&self, owner: OwnerId, bytes: u64) -> Result<Reservation<'_>, CallError> {
-        let mut budget = self.budget();
-        if !budget.admits(&owner, bytes) {
-            return Err(CallError::throttled("The data node has too many AWS calls of functions in flight"));
-        }
-        budget.add(&owner, bytes);
-        Ok(Reservation { services: self, owner, bytes })
-    }
-}
-
-struct Reservation<'a> {
-    services: &'a AwsServices,
-    owner: OwnerId,
-    bytes: u64,
-}
-
-impl Drop for Reservation<'_> {
-    fn drop(&mut self) {
-        self.services.budget().remove(&self.owner, self.bytes);
     }
 }
 
