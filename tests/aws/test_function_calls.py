@@ -5,8 +5,10 @@ import contextlib
 import json
 import re
 import signal
+import socket
 import threading
 from http.server import BaseHTTPRequestHandler, ThreadingHTTPServer
+from urllib.parse import urlsplit
 
 import pytest
 from function_support import create_function, invoke
@@ -273,6 +275,26 @@ def test_management_calls_need_a_grant_and_the_roles_policies(any_cluster, outsi
     assert "no management grant" in caller.call("apigateway", "create_api_key", name=name)["Message"]
 
 
+def test_a_grant_lists_the_functions_and_versions_that_have_its_role(production):
+    caller, other = Caller(production), Caller(production)
+    grant = ("iam", "grant", "create", "--function-role", caller.name, "--role", "viewer")
+    version = caller.functions.publish_version(FunctionName=caller.name)["Version"]
+    assert production.cli(*grant)["functions"] == [caller.name, f"{caller.name}:{version}"]
+    caller.functions.update_function_configuration(FunctionName=caller.name, Role=f"arn:aws:iam::{ACCOUNT}:role/{other.name}")
+    assert production.cli(*grant)["functions"] == [f"{caller.name}:{version}"]
+
+
+def test_the_endpoint_closes_connections_that_identify_no_function(production):
+    caller = Caller(production)
+    url = urlsplit(eventually(lambda: invoke(caller.functions, caller.name))["AWS_ENDPOINT_URL_LAMBDA"])
+    address = (url.hostname, url.port)
+    with socket.create_connection(address, timeout=30) as silent, socket.create_connection(address, timeout=30) as unknown:
+        unknown.sendall(b"GET / HTTP/1.1\r\nHost: localhost\r\n\r\n")
+        with unknown.makefile("rb") as response:
+            assert response.read().startswith(b"HTTP/1.1 403")
+        assert silent.recv(1) == b""
+
+
 def test_a_teams_function_stays_within_its_team(production):
     member, foreign, path = production.member(), create_callee(production), unique("/platform")
     create_parameters(production, {path: "secret"})
@@ -297,7 +319,8 @@ def test_a_teams_function_stays_within_its_team(production):
     grant = ("iam", "grant", "create", "--function-role", caller.name, "--role")
     assert member.run(*grant, "deployer").returncode != 0
     assert "cannot be admins" in production.run(*grant, "admin").stderr
-    assert production.cli(*grant, "deployer")["team"] == member.team
+    granted = production.cli(*grant, "deployer")
+    assert (granted["team"], granted["functions"]) == (member.team, [caller.name])
     own = caller.call("apigateway", "create_api_key", name="own")
     assert [key["id"] for key in caller.call("apigateway", "get_api_keys")["items"]] == [own["id"]]
     assert "explicit deny" in caller.call("iam", "list_roles")["Message"]

@@ -2,7 +2,11 @@
 
 use clap::{Args, Subcommand};
 use serde_json::{Value, json};
-use sluice_proto::admin::{DeleteGrantRequest, GrantLine, ListGrantsRequest, PutGrantRequest, put_grant_request::Key};
+use sluice_model::limits::PAGE_SIZE_MAX;
+use sluice_proto::{
+    admin::{DeleteGrantRequest, GrantLine, ListGrantsRequest, ListRequest, PutGrantRequest, put_grant_request::Key},
+    model::{Function, Kind, LambdaSettings, document},
+};
 use sluice_rpc::admin::grants_client::GrantsClient;
 
 use crate::{
@@ -104,6 +108,22 @@ async fn create(session: &Session, key: Option<Key>, role: Role, team: Option<St
         "" => format!("the role {}{team} to access key {id} of user {}", grant.role, grant.user_name),
         name => format!("the role {}{team} to the functions of IAM role {name}", grant.role),
     };
+    if !grant.function_role.is_empty() {
+        // The list follows the grant, because from then on only an admin can give the role to a function.
+        let functions = covered_functions(session, &grant).await;
+        document["functions"] = json!(functions.as_ref().ok());
+        session.output.changed(Changed { verb: "granted", what, document, revision: None });
+        let functions = functions.map_err(|error| {
+            let message = format!("the grant exists, but its functions cannot be listed: {}", error.message);
+            CliError { message, ..error }
+        })?;
+        session.output.note(&if functions.is_empty() {
+            "no function has this IAM role yet".to_owned()
+        } else {
+            format!("these functions gain the rights, as does whoever can change their code: {}", functions.join(", "))
+        });
+        return Ok(());
+    }
     session.output.changed(Changed { verb: "granted", what, document, revision: None });
     if !is_new_key {
         return Ok(());
@@ -117,6 +137,42 @@ async fn create(session: &Session, key: Option<Key>, role: Role, team: Option<St
         session.output.text(&format!("accessKeyId {id}\nsecretAccessKey {secret}"));
     }
     session.output.check_written(&lost)
+}
+
+/// Returns the functions that have the IAM role of `grant` and belong to the role's owner.
+async fn covered_functions(session: &Session, grant: &GrantLine) -> Result<Vec<String>, CliError> {
+    let mut message = ListRequest {
+        kind: Kind::Function.into(),
+        page_size: Some(PAGE_SIZE_MAX),
+        summary: true,
+        ..ListRequest::default()
+    };
+    let mut names = Vec::new();
+    loop {
+        let reply = session.list(message.clone()).await?;
+        for kind in reply.items.into_iter().filter_map(|stored| stored.document?.kind) {
+            if let document::Kind::Function(function) = kind
+                && reply.teams.get(&function.function_name).map_or("", String::as_str) == grant.team
+            {
+                names.extend(versions_with_role(&function, &grant.function_role));
+            }
+        }
+        if reply.next_page_token.is_empty() {
+            return Ok(names);
+        }
+        message.page_token = Some(reply.next_page_token);
+    }
+}
+
+/// Returns `NAME` if `$LATEST` has the IAM role, and `NAME:VERSION` for each published version that has it.
+fn versions_with_role(function: &Function, role: &str) -> Vec<String> {
+    let has_role = |settings: Option<&LambdaSettings>| {
+        settings.and_then(|settings| settings.role.as_deref()?.rsplit('/').next()) == Some(role)
+    };
+    let name = &function.function_name;
+    let latest = has_role(function.lambda_settings.as_ref()).then(|| name.clone());
+    let published = function.versions.iter().filter(|(_, version)| has_role(version.lambda_settings.as_ref()));
+    latest.into_iter().chain(published.map(|(number, _)| format!("{name}:{number}"))).collect()
 }
 
 async fn list(session: &Session) -> Result<(), CliError> {
