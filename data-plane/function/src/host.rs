@@ -319,7 +319,7 @@ impl Host {
             News::Began(give) => pool.began(give, now),
             News::Ready(give) if must_yield => pool.stop(give),
             News::Ready(give) => pool.ready(give, now),
-            News::Returned(call) => pool.take_back(call),
+            News::Returned(call) => pool.take_back(*call),
             News::Ended => pool.ended(),
             News::Failed(failure) => {
                 if !pool.rests(now) {

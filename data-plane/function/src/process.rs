@@ -49,7 +49,7 @@ pub(crate) enum News {
     /// The process awaits its next call on this channel. Dropping the sender stops the process.
     Ready(oneshot::Sender<Call>),
     /// The process did not handle this call, so it must be reassigned.
-    Returned(Call),
+    Returned(Box<Call>),
     /// The process has exited.
     Ended,
     /// The process failed before requesting its first event. Contains the error payload.
@@ -176,7 +176,7 @@ enum After {
     /// Continue with the next event, which the process has already requested.
     Requested(oneshot::Sender<Given>),
     /// The process did not read the event, so the call must be reassigned.
-    Returned(Call),
+    Returned(Box<Call>),
     /// The process has exited or must be stopped.
     End,
 }
@@ -203,7 +203,7 @@ impl Process {
                 Err(_) => {
                     given.close();
                     if let Ok(call) = given.try_recv() {
-                        start.tell(News::Returned(call)).await;
+                        start.tell(News::Returned(Box::new(call))).await;
                     }
                     None
                 }
@@ -211,7 +211,7 @@ impl Process {
             // No call means that the process is no longer needed.
             let Some(call) = call else { break };
             if environment.is_outdated().await || self.program.sandbox.is_outdated() {
-                start.tell(News::Returned(call)).await;
+                start.tell(News::Returned(Box::new(call))).await;
                 break;
             }
             let mut deadline = None;
@@ -274,7 +274,7 @@ impl Process {
         self.program.read(Incomplete::Emit);
         let (unread, streams) = (self.api.unread(), self.api.streams.started());
         if !self.program.is_alive() || next.send(given).is_err() {
-            return After::Returned(call);
+            return After::Returned(Box::new(call));
         }
         call.reply.start();
         let until = Instant::now() + time;
@@ -315,7 +315,7 @@ impl Process {
                 // It died before it had read the event.
                 self.program.log.cancel();
                 call.reply.requeue();
-                return After::Returned(call);
+                return After::Returned(Box::new(call));
             }
             drop(call.reply.send(Outcome::Failed(self.hints.exit_error(self.program.failure(&end)))));
             self.program.hand_over(StatusCode::BAD_GATEWAY);

@@ -117,7 +117,7 @@ fn dimensions(alarm: &Alarm, checker: &mut Checker) {
     if is_function_metric(&alarm.metric_name) {
         if let Some([missing, given]) = missing_function_dimension(&alarm.dimensions) {
             let message = format!("the dimension {given} also requires {missing}");
-            checker.error("required", &at_key("dimensions", missing), message);
+            checker.error("required", at_key("dimensions", missing), message);
         }
         return;
     }
