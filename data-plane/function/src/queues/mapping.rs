@@ -7,6 +7,7 @@ use std::time::{Duration, Instant};
 use sluice_compile::{LocalFunction, QueueSource};
 use sluice_http_client::HttpClient;
 use sluice_model::limits::FUNCTION_TIMEOUT_S_DEFAULT;
+use sluice_model::owner::OwnerId;
 use sluice_pipeline::SnapshotSource;
 use sluice_sign::Signer;
 use sluice_telemetry::{Counter, Metrics, metric};
@@ -87,8 +88,8 @@ impl Target {
         Duration::from_secs(seconds.unwrap_or_default().unsigned_abs().into())
     }
 
-    pub(super) fn has_same_owner(&self, other: &Self) -> bool {
-        self.team.as_ref().map(|team| &team.id) == other.team.as_ref().map(|team| &team.id)
+    fn has_owner(&self, owner: &OwningTeam) -> bool {
+        self.team.as_ref().map(|team| &team.id) == owner.as_ref().map(|team| &team.id)
     }
 }
 
@@ -126,6 +127,30 @@ impl Mapping {
         Ok(Some(Target { source: Arc::clone(source), function: Arc::clone(function), team, queue }))
     }
 
+    /// Updates the `target` of messages that were already received. A mapping that was disabled or deleted retains its last settings.
+    ///
+    /// Returns false if the function can no longer run them, for example because it is gone or has another owner.
+    pub(super) fn refresh(&self, target: &mut Target, percentile: f64) -> bool {
+        match self.target(percentile) {
+            Ok(Some(current)) if target.has_owner(&current.team) => *target = current,
+            Ok(None) => {
+                let Some(served) = self.node.source.load() else { return false };
+                let owner = served.snapshot.teams.function_owner(&self.function_name).cloned();
+                let function = served.snapshot.function_version(&self.function_name, &target.function.version);
+                let Some(function) = function.filter(|_| target.has_owner(&owner)) else { return false };
+                target.function = function;
+            }
+            Ok(Some(_)) | Err(_) => return false,
+        }
+        true
+    }
+
+    /// Returns the ID of the team that owns the function.
+    pub(super) fn team_id(&self) -> Option<OwnerId> {
+        let served = self.node.source.load()?;
+        served.snapshot.teams.function_owner(&self.function_name).map(|team| team.id.clone())
+    }
+
     pub(super) fn report_error(&self, step: Step, error: QueueError) {
         let unlogged = self.status().fail(step, &self.arn, error, Instant::now());
         if let Some(error) = unlogged.filter(|_| self.is_enabled()) {
@@ -142,7 +167,7 @@ impl Mapping {
         self.node.logs.write(&self.function_name, request_id, message);
     }
 
-    /// Describes the current error, if any.
+    /// Describes the current error, if any. Control nodes read the function's name from the start of the text.
     pub(super) fn problem(&self) -> Option<String> {
         self.status().error(Instant::now()).map(|error| format!("function {}: {error}", self.function_name))
     }

@@ -104,10 +104,22 @@ impl Pollers {
                 // A mapping may have been enabled again in the meantime.
                 version = None;
             }
-            let errors = self.running.values().filter_map(|(mapping, _)| mapping.problem());
-            health.send_modify(|health| health.event_source_errors = errors.take(ERRORS_MAX).collect());
+            health.send_modify(|health| health.event_source_errors = self.errors());
             self.exchange_permits().await;
         }
+    }
+
+    /// Returns the errors to report. Owners take turns, so that one owner's errors do not hide another's.
+    fn errors(&self) -> Vec<String> {
+        let (mut counts, mut errors) = (BTreeMap::<_, usize>::new(), Vec::new());
+        for (mapping, _) in self.running.values() {
+            let Some(error) = mapping.problem() else { continue };
+            let count = counts.entry(mapping.team_id()).or_default();
+            *count += 1;
+            errors.push((*count, error));
+        }
+        errors.sort_by_key(|(turn, _)| *turn);
+        errors.into_iter().take(ERRORS_MAX).map(|(_, error)| error).collect()
     }
 
     fn start_new(&mut self) {

@@ -20,7 +20,9 @@ use super::permits::{Demand, Permit};
 use super::sqs::QueueError;
 use super::status::Step;
 
-const LONG_POLL: Duration = Duration::from_secs(20);
+/// Also how long a mapping can still take messages after it has stopped. A poll is never cancelled: the service could still count its
+/// messages as received, and move them to a dead-letter queue unprocessed.
+const LONG_POLL: Duration = Duration::from_secs(5);
 const SHORT_POLL: Duration = Duration::from_secs(1);
 /// How long a poller waits for anything else before it reads its settings again.
 const RECHECK_INTERVAL: Duration = Duration::from_secs(1);
@@ -122,8 +124,7 @@ impl Poller {
         permit: Permit,
     ) -> Result<(), QueueError> {
         let (mapping, began) = (Arc::clone(&self.mapping), Instant::now());
-        let (ticket, drain_guard) =
-            Some((ticket, mapping.node.backlog.delay_drain())).filter(|_| !self.is_idle).unzip();
+        let (ticket, drain_guard) = (Some(ticket).filter(|_| !self.is_idle), mapping.node.backlog.delay_drain());
         if self.active_target()?.is_none() {
             return Ok(());
         }
@@ -155,10 +156,11 @@ impl Poller {
         Ok(())
     }
 
-    /// Completes a batch and starts it, or returns its messages to the queue if the mapping has stopped in the meantime.
+    /// Completes a batch and starts it, even if the mapping has stopped in the meantime. Returns its messages to the queue if the
+    /// function cannot run them.
     async fn start_batch(
         &mut self,
-        target: Target,
+        mut target: Target,
         mut records: Vec<Record>,
         visibility: Duration,
         mut ticket: Option<Ticket>,
@@ -166,19 +168,16 @@ impl Poller {
     ) {
         let (mapping, received) = (Arc::clone(&self.mapping), Instant::now());
         let (expires, drain_guard) = (received + visibility, mapping.node.backlog.delay_drain());
-        while ticket.is_none()
-            && Instant::now() < expires
-            && let Ok(Some(current)) = self.active_target()
-        {
-            ticket = self.request_ticket(&current, &records).await;
+        while ticket.is_none() && Instant::now() < expires && mapping.refresh(&mut target, self.percentile) {
+            ticket = self.request_ticket(&target, &records).await;
         }
         if ticket.is_some() {
             // The first messages must not become visible again during the window.
             let window = target.source.window.min(visibility.saturating_sub(target.timeout()).max(visibility / 2));
             self.fill(&target, &mut records, received + window).await;
         }
-        let current = mapping.target(self.percentile).ok().flatten().filter(|current| current.has_same_owner(&target));
-        if let Some((ticket, target)) = ticket.zip(current) {
+        let can_run = mapping.refresh(&mut target, self.percentile);
+        if let Some(ticket) = ticket.filter(|_| can_run) {
             let batch = Batch { mapping, target, expires, ticket, _permit: permit, _drain_guard: drain_guard };
             self.batches.spawn(batch.run(records));
             return;
