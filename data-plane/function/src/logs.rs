@@ -53,6 +53,11 @@ impl Logs {
         self.lock().get(function).map(|buffer| buffer.events(Selection::All, None)).unwrap_or_default()
     }
 
+    /// Returns a note that older output of `function` was dropped, with the time of the last dropped event.
+    pub fn overflow_note(&self, function: &str) -> Option<LogEvent> {
+        self.lock().get(function).and_then(Buffer::overflow_note)
+    }
+
     /// Returns the output of any function for `request_id`, oldest first. It is split into lines, like the stored execution log.
     pub fn of_request(&self, request_id: &str) -> Vec<LogEvent> {
         let mut events = Vec::new();

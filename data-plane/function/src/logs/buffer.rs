@@ -58,6 +58,8 @@ pub(super) enum Selection {
 pub(super) struct Buffer {
     output: VecDeque<Stored<Message>>,
     output_bytes: usize,
+    /// The header of the newest output that was dropped.
+    last_dropped: Option<Header>,
     platform: VecDeque<Stored<PlatformEvent>>,
     sequence: u64,
 }
@@ -95,7 +97,16 @@ impl Buffer {
             while self.platform.front().is_some_and(|event| event.sequence < oldest.sequence) {
                 self.platform.pop_front();
             }
+            self.last_dropped = Some(oldest.header);
         }
+    }
+
+    /// Returns a note that takes the place of the dropped output, if there is any.
+    pub(super) fn overflow_note(&self) -> Option<LogEvent> {
+        let header = self.last_dropped.as_ref()?;
+        let kib = LOG_BYTES_MAX / 1024;
+        let message = format!("[Sluice] Older output was dropped: a data node retains {kib} KiB for each function.");
+        Some(LogEvent { request_id: String::new(), ..header.event(message) })
     }
 
     pub(super) fn push_platform(&mut self, header: Header, content: PlatformEvent) {

@@ -61,7 +61,8 @@ pub(crate) async fn run(
     while let Some(Some(testing)) = stop.run_until_cancelled(tests.recv()).await {
         if !testing.test.logs_of.is_empty() {
             let read = if testing.test.include_platform_events { Logs::with_platform_events } else { Logs::of };
-            let log_events = read(&logs, &testing.test.logs_of);
+            let note = logs.overflow_note(&testing.test.logs_of);
+            let log_events = note.into_iter().chain(read(&logs, &testing.test.logs_of)).collect();
             testing.tell(Tested { log_events, ..Tested::default() }).await;
             continue;
         }

@@ -82,9 +82,11 @@ pub(super) fn protect(
         let Some(grant) = grant else { continue };
         if !is_admin {
             let message = format!(
-                "the functions of role {} may manage the cluster (it has a management grant), so only an admin can {verb} {}",
+                "the functions of role {} may manage the cluster (it has a management grant), so only an admin can {verb} {}; \
+                 ask an admin to run `sluice iam grant revoke {}`, and then try again",
                 grant.function_role,
-                describe_row(row)
+                describe_row(row),
+                grant_id(&grant.function_role)
             );
             return Err(AdminError::new(Reason::Denied, message));
         }

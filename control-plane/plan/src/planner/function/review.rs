@@ -1,4 +1,4 @@
-//! Finds what a function needs that data nodes do not provide: a language version, an architecture, or an extension.
+//! Finds what a function needs that data nodes do not provide: a language version, an architecture, an extension or a dead-letter queue.
 
 use std::{
     collections::{BTreeMap, BTreeSet},
@@ -27,7 +27,8 @@ use crate::{
     planner::Tools,
 };
 
-/// Data nodes report this problem themselves, because they also know the function's own `PATH`.
+/// Data nodes report this problem themselves, because they also know the function's own `PATH`. A node names only one function,
+/// which may be another owner's, so a team gets the result of the review too.
 const RUNTIME_MISSING: &str = "function-runtime-missing";
 const NODES_NAMED_MAX: usize = 3;
 const CACHED_LAYERS_MAX: usize = 10_000;
@@ -67,9 +68,10 @@ impl Tools {
     /// Returns a warning for each function in `view` that needs something which the data nodes do not provide.
     pub fn function_problems(&self, view: &StateView) -> Vec<Diagnostic> {
         let (hosts, mut problems) = (self.function_hosts.runtimes(), Vec::new());
+        let is_listed = |problem: &Diagnostic| problem.code != RUNTIME_MISSING || view.team().is_some();
         for function in read::all::<Function>(view) {
             let found = self.review_function(view, &function, &hosts).into_iter();
-            problems.extend(found.filter(|problem| problem.code != RUNTIME_MISSING).map(|mut problem| {
+            problems.extend(found.filter(is_listed).map(|mut problem| {
                 problem.at = format!("function {} {}", function.function_name, problem.at);
                 problem
             }));
@@ -132,8 +134,20 @@ impl Tools {
             Diagnostic::warning("function-extension-unsupported", at, format!("{cause}, but Sluice runs no extensions"))
                 .hint(hint)
         }));
+        warnings.extend(dead_letter_warning(function));
         warnings
     }
+}
+
+fn dead_letter_warning(function: &Function) -> Option<Diagnostic> {
+    let target = function.lambda_settings.as_ref()?.dead_letter_target_arn.as_deref()?;
+    let message = "DeadLetterConfig has no effect, so an asynchronous event is lost when its last attempt fails";
+    let hint = "send the events to an SQS queue with a redrive policy, connect it with an event source mapping, and remove \
+                DeadLetterConfig";
+    (!target.is_empty()).then(|| {
+        Diagnostic::warning("function-dead-letter-unsupported", "lambdaSettings.deadLetterTargetArn", message)
+            .hint(hint)
+    })
 }
 
 fn runtime_warning(function: &Function, host: &FunctionRuntimes) -> Option<Diagnostic> {

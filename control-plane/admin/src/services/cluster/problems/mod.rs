@@ -53,8 +53,9 @@ fn detect<R: Replica>(admin: &Admin<R>, view: &View<R::Tables>) -> Vec<Diagnosti
     problems.extend(breakers::detect(view, &admin.sessions.nodes()));
     problems.extend(waf::detect(view));
     problems.extend(admin.tools.function_problems(view));
-    // The remaining detectors concern the whole cluster, and may name any team's objects.
-    if view.team().is_some() {
+    // The detectors after this block concern the whole cluster, and may name any team's objects.
+    if let Some(team) = view.team() {
+        problems.extend(nodes::detect_for_team(view, team, &admin.sessions.nodes()));
         return problems;
     }
     problems.extend(crate::services::backups::schedule::problems(view, admin.replica.clock_ms()));

@@ -35,11 +35,6 @@ pub(super) fn detect<R: Replica>(admin: &Admin<R>, view: &View<R::Tables>) -> Ve
         problems.extend(compile_errors(&at, line));
         let Some(health) = &line.health else { continue };
         problems.extend(local_faults(&at, health));
-        problems.extend(health.event_source_errors.iter().map(|error| {
-            Diagnostic::error("event-source-failing", &at, error.as_str()).hint(
-                "correct the queue or the function's credential, or disable the mapping; the node retries by itself",
-            )
-        }));
         problems.extend(health.confinement_gaps.split_terminator(',').map(|gap| confinement::problem(&at, gap)));
         let offset = health.clock_offset_seconds.saturating_add(clock_offset_ms(&members, &line.control_node) / 1_000);
         problems.extend((offset.unsigned_abs() > DATA_CLOCK_TOLERANCE_SECONDS).then(|| wrong_clock(&at, offset)));
@@ -54,6 +49,29 @@ pub(super) fn detect<R: Replica>(admin: &Admin<R>, view: &View<R::Tables>) -> Ve
         }
         problems.extend(overdue_certificate(&node, now, admin.about.certificate_lifetime));
         problems.extend((node.level < level).then(|| level_too_low(&node, level)));
+    }
+    problems
+}
+
+/// Returns the problems that data nodes report about the functions that `team` owns.
+pub(super) fn detect_for_team(view: &StateView, team: &str, lines: &[NodeLine]) -> Vec<Diagnostic> {
+    let owns = |function: &str| view.ownership(Table::Function, function).team == team;
+    // An error has the form `[function ]NAME: CAUSE`.
+    let is_own =
+        |error: &str| error.split_once(": ").is_some_and(|(name, _)| owns(name.trim_start_matches("function ")));
+    let if_own = |error: &str| if is_own(error) { error.to_owned() } else { String::new() };
+    let mut problems = Vec::new();
+    for line in lines.iter().filter(|line| line.state != "gone") {
+        let Some(health) = &line.health else { continue };
+        let failed = health.provisioning.iter().filter(|one| !one.error.is_empty());
+        let own = NodeHealth {
+            function_code_error: if_own(&health.function_code_error),
+            function_runtime_error: if_own(&health.function_runtime_error),
+            provisioning: failed.filter(|one| owns(&one.function_name)).cloned().collect(),
+            event_source_errors: health.event_source_errors.iter().filter(|error| is_own(error)).cloned().collect(),
+            ..NodeHealth::default()
+        };
+        problems.extend(local_faults(&format!("data node {}", line.id), &own));
     }
     problems
 }
@@ -189,7 +207,11 @@ fn local_faults(at: &str, health: &NodeHealth) -> Vec<Diagnostic> {
                 .hint("let the node reach the admin port of every control node")
         }),
     ];
-    faults.into_iter().flatten().collect()
+    let event_sources = health.event_source_errors.iter().map(|error| {
+        Diagnostic::error("event-source-failing", at, error.as_str())
+            .hint("correct the queue or the function's credential, or disable the mapping; the node retries by itself")
+    });
+    faults.into_iter().flatten().chain(event_sources).collect()
 }
 
 fn low_disk(at: &str, free_mib: u64) -> Diagnostic {
