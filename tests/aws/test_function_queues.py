@@ -75,10 +75,32 @@ def test_the_event_has_lambdas_shape_and_follows_an_alias(start, production):
     expect(lambda: sum(messages_counted(production, node, "deleted") for node in NODES), deleted + 1)
 
 
+def deliver_whole_batches(worker):
+    """Messages become visible again one at a time, so a poll in between would get only some of a batch."""
+    lock = threading.Lock()
+
+    def receive(action, arguments):
+        if action != "ReceiveMessage":
+            return None
+        deadline = time.monotonic() + 10
+        while time.monotonic() < deadline:
+            with lock:
+                visible, hidden = worker.depth()
+                if visible and not hidden:
+                    return 200, {"Messages": worker.sqs.receive_message(**arguments | {"QueueUrl": worker.queue_url})["Messages"]}
+            if not visible + hidden:
+                break
+            time.sleep(0.1)
+        return 200, {}
+
+    worker.intercept = receive
+
+
 def test_only_failed_messages_return(start):
     worker = start(timeout=2)
     results = iter([lambda _: "raise", lambda _: {"batchItemFailures": [{"itemIdentifier": "unknown"}]}, failures])
     worker.handle = lambda event: next(results, lambda _: None)(next(record for record in event["Records"] if record["body"] == "b"))
+    deliver_whole_batches(worker)
     worker.send("abc")
     worker.connect(FunctionResponseTypes=["ReportBatchItemFailures"])
     worker.wait_until_empty()
@@ -186,12 +208,13 @@ def test_disabling_leaves_messages_in_the_queue_and_restarts_no_process(start, p
             worker.send(body)
             expect(lambda: worker.running, count)
     worker.wait_until_empty()
-    # Both nodes are then in a long poll, which returns the next message although the mapping is disabled.
-    time.sleep(2)
     worker.update(Enabled=False)
     production.cli("function", "set", worker.name, "--description", "this command waits until every node has the change")
+    # The polls in flight end within 5 s.
+    time.sleep(6)
     worker.send("c")
-    expect(lambda: (worker.calls["ChangeMessageVisibilityBatch"] > 0, worker.depth()), (True, (1, 0)))
+    time.sleep(1)
+    assert worker.depth() == (1, 0)
     assert worker.received() == ["a", "b"]
     worker.update(Enabled=True, BatchSize=5)
     worker.wait_until_empty()

@@ -190,8 +190,7 @@ mod tests {
         let taken = Arc::new(Taken::default());
         let mut printed = Printed::of(&event(stage));
         (0..lines).for_each(|number| printed.add(number, &format!("line {number}")));
-        let mut logs = Logs::default();
-        logs.sinks = Sinks::new(vec![Arc::clone(&taken) as Arc<dyn LineSink>]);
+        let logs = Logs { sinks: Sinks::new(vec![Arc::clone(&taken) as Arc<dyn LineSink>]), ..Logs::default() };
         printed.hand_over("shop", StatusCode::OK, &logs);
         logs.hand_over();
         let batches = taken.0.lock().unwrap();
