@@ -1,17 +1,62 @@
-//! Built-in approximations of AWS-managed IAM policies, limited to permissions for invoking APIs and functions.
+//! Built-in approximations of AWS-managed IAM policies, limited to invocations and the services that functions can call in the cluster.
 
 use serde_json::json;
 
 const ALL: &[&str] = &["*"];
 const INVOKE_FUNCTION: &[&str] = &["lambda:InvokeFunction"];
 
-/// The AWS-managed policies that allow or deny invoking any API or function, as (effect, actions, policy names).
+/// The statements of AWS-managed policies, as (effect, actions, policy names). Each applies to every resource.
 const POLICIES: &[(&str, &[&str], &[&str])] = &[
     ("Allow", ALL, &["AdministratorAccess"]),
     ("Allow", &["execute-api:*", "lambda:*"], &["PowerUserAccess"]),
-    ("Allow", &["apigateway:*"], &["AmazonAPIGatewayAdministrator"]),
+    ("Allow", &["apigateway:*"], &["AmazonAPIGatewayAdministrator", "PowerUserAccess"]),
     ("Allow", &["execute-api:Invoke", "execute-api:ManageConnections"], &["AmazonAPIGatewayInvokeFullAccess"]),
     ("Allow", &["lambda:*"], &["AWSLambda_FullAccess", "AWSLambdaFullAccess"]),
+    ("Allow", &["lambda:Get*", "lambda:List*"], &["AWSLambda_ReadOnlyAccess", "ReadOnlyAccess"]),
+    ("Allow", &["apigateway:GET"], &["ReadOnlyAccess"]),
+    ("Allow", &["ssm:*"], &["AmazonSSMFullAccess", "PowerUserAccess"]),
+    ("Allow", &["ssm:Describe*", "ssm:Get*", "ssm:List*"], &["AmazonSSMReadOnlyAccess", "ReadOnlyAccess"]),
+    ("Allow", &["ssm:GetParameter", "ssm:GetParameters"], &["AmazonSSMManagedInstanceCore"]),
+    (
+        "Allow",
+        &["logs:*"],
+        &["CloudWatchLogsFullAccess", "CloudWatchFullAccess", "CloudWatchFullAccessV2", "PowerUserAccess"],
+    ),
+    (
+        "Allow",
+        &[
+            "logs:Describe*",
+            "logs:FilterLogEvents",
+            "logs:Get*",
+            "logs:List*",
+            "logs:StartLiveTail",
+            "logs:StartQuery",
+            "logs:StopQuery",
+            "logs:TestMetricFilter",
+        ],
+        &["CloudWatchLogsReadOnlyAccess", "CloudWatchReadOnlyAccess", "ReadOnlyAccess"],
+    ),
+    ("Allow", &["cloudwatch:*"], &["CloudWatchFullAccess", "CloudWatchFullAccessV2", "PowerUserAccess"]),
+    (
+        "Allow",
+        &["cloudwatch:Describe*", "cloudwatch:Get*", "cloudwatch:List*"],
+        &["CloudWatchReadOnlyAccess", "ReadOnlyAccess"],
+    ),
+    ("Allow", &["cloudformation:*"], &["AWSCloudFormationFullAccess", "PowerUserAccess"]),
+    (
+        "Allow",
+        &["cloudformation:Describe*", "cloudformation:Get*", "cloudformation:List*", "cloudformation:ValidateTemplate"],
+        &["AWSCloudFormationReadOnlyAccess", "ReadOnlyAccess"],
+    ),
+    ("Allow", &["acm:*"], &["AWSCertificateManagerFullAccess", "PowerUserAccess"]),
+    ("Allow", &["acm:Describe*", "acm:Get*", "acm:List*"], &["AWSCertificateManagerReadOnly", "ReadOnlyAccess"]),
+    ("Allow", &["wafv2:*"], &["AWSWAFFullAccess", "PowerUserAccess"]),
+    (
+        "Allow",
+        &["wafv2:CheckCapacity", "wafv2:Describe*", "wafv2:Get*", "wafv2:List*"],
+        &["AWSWAFReadOnlyAccess", "ReadOnlyAccess"],
+    ),
+    ("Allow", &["iam:Get*", "iam:List*"], &["IAMReadOnlyAccess", "ReadOnlyAccess"]),
     (
         "Allow",
         INVOKE_FUNCTION,

@@ -12,7 +12,9 @@ const NAMES: [(&str, &str); 2] = [
          AmazonS3FullAccess AmazonS3ReadOnlyAccess AmazonSESFullAccess AmazonSNSFullAccess AmazonSQSFullAccess \
          AmazonSSMManagedInstanceCore AmazonSSMReadOnlyAccess CloudWatchFullAccess \
          CloudWatchLambdaInsightsExecutionRolePolicy CloudWatchLogsFullAccess PowerUserAccess ReadOnlyAccess \
-         SecretsManagerReadWrite",
+         SecretsManagerReadWrite AWSCertificateManagerFullAccess AWSCertificateManagerReadOnly AWSCloudFormationFullAccess \
+         AWSCloudFormationReadOnlyAccess AWSWAFFullAccess AWSWAFReadOnlyAccess AmazonSSMFullAccess CloudWatchFullAccessV2 \
+         CloudWatchLogsReadOnlyAccess CloudWatchReadOnlyAccess IAMReadOnlyAccess",
     ),
     (
         "/service-role/",
