@@ -42,6 +42,7 @@ pub mod rollout;
 pub mod secret_fields;
 pub mod selection_pattern;
 pub mod spreadsheet;
+pub mod ssm;
 pub mod table;
 pub mod target;
 pub mod team;

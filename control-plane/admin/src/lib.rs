@@ -42,7 +42,9 @@ pub use entry::{
 };
 pub use node::function_hosts::FUNCTION_HOSTS_METADATA;
 pub use node::sessions::{HeldTokens, Sessions, Wanted};
-pub use outside::{OutsideBody, OutsideClient, OutsideError, OutsideParameter, S3Request, StagingChange};
+pub use outside::{
+    OutsideBody, OutsideClient, OutsideError, OutsideParameter, ParametersBelowPath, S3Request, StagingChange,
+};
 pub use proposal::keyed_locks::KeyedLocks;
 pub use proposal::stack_rows::STACK_ARTIFACTS;
 pub use services::alarms::AlarmProgress;

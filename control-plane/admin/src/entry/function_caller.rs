@@ -5,6 +5,7 @@
 use std::net::SocketAddr;
 
 use http::request::Parts;
+use sluice_model::ssm;
 use sluice_plan::{StateView, document::read};
 use sluice_proto::{
     model::{Function, IamRole},
@@ -70,14 +71,13 @@ impl StackSnapshot {
             };
             let mut found = Vec::new();
             for requested in &query.names {
-                let in_arn = requested.strip_prefix("arn:").and_then(|arn| arn.split_once(":parameter"));
-                let selected = in_arn.map_or(requested.trim(), |(_, name)| name);
-                let name = selected.split(':').next().unwrap_or_default();
+                let (name, has_selector) = ssm::parameter_name(requested);
                 let Some(value) = parameter_value(view, team.as_deref(), self.key(), name) else { continue };
-                if name != selected {
-                    return Err(Status::invalid_argument(format!(
-                        "The parameters of stacks have no versions or labels; read {name}"
-                    )));
+                if !matches!(query.operation.as_str(), "GetParameter" | "GetParameters" | "GetParametersByPath") {
+                    return Err(Status::invalid_argument(ssm::owned_by_stack(&query.operation, name)));
+                }
+                if has_selector {
+                    return Err(Status::invalid_argument(ssm::has_no_versions(name)));
                 }
                 found.push(StackParameter {
                     requested: requested.clone(),

@@ -26,5 +26,5 @@ pub use self::{
     error::OutsideError,
     reads::OutsideParameter,
     request::s3::S3Request,
-    staging::StagingChange,
+    staging::{ParametersBelowPath, StagingChange},
 };

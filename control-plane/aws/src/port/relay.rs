@@ -3,16 +3,17 @@
 use axum::body::Body;
 use http::{HeaderMap, HeaderValue, Request, Response, StatusCode, header};
 use serde::Deserialize;
-use sluice_admin::{AdminChannel, ClientCredential, OutsideBody, OutsideError};
+use sluice_admin::{AdminChannel, ClientCredential, OutsideBody, OutsideError, ParametersBelowPath};
 use sluice_model::check::account::stack_types::{TypeClass, classify};
 use tonic::Status;
 
 use super::{Exchange, ManagementApi, upload::UploadOutcome};
-use crate::error::AwsError;
+use crate::{error::AwsError, stacks::parameters_below};
 
 /// The operation name of every relayed request in metrics.
 pub(super) const OPERATION: &str = "Relay";
 const DESCRIBE_REPOSITORIES: &str = "AmazonEC2ContainerRegistry_V20150921.DescribeRepositories";
+const GET_PARAMETERS_BY_PATH: &str = "AmazonSSM.GetParametersByPath";
 /// The starts of the response headers that concern one connection, or would affect the console, which has the same origin.
 const DROPPED_HEADERS: [&str; 13] = [
     "access-control-",
@@ -48,7 +49,14 @@ impl ManagementApi {
             if service == "cloudcontrolapi" {
                 check_cloud_control(&exchange.head.headers, &body)?;
             }
-            (Request::from_parts(exchange.head.clone(), OutsideBody::Buffered(body)), identity)
+            let mut head = exchange.head.clone();
+            if service == "ssm"
+                && head.headers.get("x-amz-target").is_some_and(|target| target == GET_PARAMETERS_BY_PATH)
+            {
+                let below = self.parameters_below_path(&body).await;
+                head.extensions.insert(below.map_err(|status| exchange.admin_error(status))?);
+            }
+            (Request::from_parts(head, OutsideBody::Buffered(body)), identity)
         } else {
             return Err(AwsError::unknown_operation("a presigned URL of an outside service other than S3"));
         };
@@ -81,6 +89,16 @@ impl ManagementApi {
         *response.status_mut() = head.status;
         *response.headers_mut() = response_headers(&head.headers);
         Ok(response)
+    }
+
+    /// Finds the parameters of stacks that the body of `GetParametersByPath` covers.
+    async fn parameters_below_path(&self, body: &[u8]) -> Result<ParametersBelowPath, Status> {
+        let input: serde_json::Value = serde_json::from_slice(body).unwrap_or_default();
+        let Some(path) = input["Path"].as_str().map(str::to_owned) else { return Ok(ParametersBelowPath::default()) };
+        let is_recursive = input["Recursive"].as_bool().unwrap_or_default();
+        let snapshot = self.entry_point.stack_store().fresh_snapshot().await?;
+        let names = tokio::task::spawn_blocking(move || parameters_below(snapshot, &path, is_recursive)).await;
+        names.map_err(|error| Status::internal(error.to_string()))?.map(ParametersBelowPath::from)
     }
 }
 

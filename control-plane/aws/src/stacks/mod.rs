@@ -43,7 +43,7 @@ pub use self::grpc::add_stacks_service;
 pub(crate) use self::{
     api::{SERVICE, iam_actions},
     context::Engine,
-    parameters::read_parameters,
+    parameters::{parameters_below, read_parameters},
     runner::supervise,
     tags::add_stack_tags,
 };

@@ -1,4 +1,4 @@
-//! Finds the SSM parameters that a function reads. A parameter's row has only a hash of its name, so stacks supply the names below a path.
+//! Finds the SSM parameters that a function reads, or that a path covers. A parameter's row has only a hash of its name, so stacks supply the names below a path.
 
 use std::{collections::BTreeSet, net::SocketAddr};
 
@@ -17,10 +17,19 @@ pub(crate) fn read_parameters(
 ) -> Result<Vec<StackParameter>, Status> {
     let state = State(snapshot);
     if !query.path.is_empty() {
-        let names = all_names(&state).map_err(|_| Status::data_loss("a stack record cannot be read"))?;
-        query.names = names.into_iter().filter(|name| is_below(name, &query.path, query.recursive)).collect();
+        query.names = names_below(&state, &query.path, query.recursive)?;
     }
     state.0.read_parameters(&query, address)
+}
+
+/// Returns the names of all teams' parameters below `path`.
+pub(crate) fn parameters_below(snapshot: StackSnapshot, path: &str, is_recursive: bool) -> Result<Vec<String>, Status> {
+    names_below(&State(snapshot), path, is_recursive)
+}
+
+fn names_below(state: &State, path: &str, is_recursive: bool) -> Result<Vec<String>, Status> {
+    let names = all_names(state).map_err(|_| Status::data_loss("a stack record cannot be read"))?;
+    Ok(names.into_iter().filter(|name| is_below(name, path, is_recursive)).collect())
 }
 
 fn all_names(state: &State) -> Result<BTreeSet<String>> {

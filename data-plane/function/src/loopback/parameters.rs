@@ -1,6 +1,7 @@
-//! Serves SSM: reads of the parameters that stacks create come from a control node, and everything else from the outside service.
+//! Serves SSM: reads of the parameters that stacks create come from a control node, which rejects other operations on them. Everything
+//! else goes to the outside service.
 //!
-//! Only a control node knows which names the cluster has. While none is reachable, a read gets the last result of the same query.
+//! Only a control node knows which names the cluster has. While none is reachable, a call gets the last result of the same query.
 
 use std::collections::HashMap;
 use std::sync::{Mutex, PoisonError};
@@ -8,6 +9,7 @@ use std::sync::{Mutex, PoisonError};
 use http::StatusCode;
 use serde::Deserialize;
 use serde_json::{Value, json};
+use sluice_model::ssm::named_parameters;
 use sluice_proto::sync::{ParameterQuery, StackParameter};
 use tonic::Code;
 
@@ -19,6 +21,8 @@ use super::outside::OutsideClient;
 const PAGE_MAX: usize = 10;
 /// The start of a page token that is an offset into the cluster's parameters. Other tokens are the outside service's.
 const TOKEN_PREFIX: &str = "sluice:";
+/// More names than AWS accepts in any request.
+const NAMES_MAX: usize = 100;
 const CACHE_ENTRIES_MAX: usize = 1_024;
 const CACHE_ENTRY_BYTES_MAX: usize = 32 << 10;
 
@@ -45,6 +49,7 @@ impl ParameterReader {
         let operation =
             call.header("x-amz-target").and_then(|target| target.strip_prefix("AmazonSSM.")).unwrap_or_default();
         if !matches!(operation, "GetParameter" | "GetParameters" | "GetParametersByPath") {
+            self.reject_stack_parameters(control, call, operation).await?;
             return outside.relay(call, call.body.clone()).await?.ok_or_else(CallError::no_credential);
         }
         let input: Input = serde_json::from_slice(&call.body).map_err(|error| invalid(&error.to_string()))?;
@@ -64,6 +69,28 @@ impl ParameterReader {
             "GetParameters" => by_names(call, outside, &input, &found).await,
             _ => by_path(call, outside, &input, &found).await,
         }
+    }
+
+    /// Fails if `operation`, which is not a read of values, names a parameter of a stack.
+    async fn reject_stack_parameters(
+        &self,
+        control: &ControlClient,
+        call: &AwsCall,
+        operation: &str,
+    ) -> Result<(), CallError> {
+        let input: Value = serde_json::from_slice(&call.body).unwrap_or_default();
+        let names: Vec<_> = named_parameters(operation, &input).into_iter().map(str::to_owned).collect();
+        if names.is_empty() {
+            return Ok(());
+        }
+        if names.len() > NAMES_MAX {
+            return Err(invalid("The request names too many parameters"));
+        }
+        let (function, operation) = (Some(call.caller()), operation.to_owned());
+        // The control node rejects this query if it finds a parameter.
+        self.read(control, call, ParameterQuery { function, operation, names, ..ParameterQuery::default() })
+            .await
+            .map(drop)
     }
 
     async fn read(

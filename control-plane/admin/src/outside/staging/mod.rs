@@ -9,6 +9,7 @@ mod owner;
 mod resources;
 mod response;
 mod s3;
+mod ssm;
 mod store;
 mod upload;
 
@@ -16,17 +17,22 @@ use http::{Response, request::Parts};
 use sluice_http_client::ByteStream;
 use sluice_plan::{StateView, error::AdminError};
 
-pub use self::resources::StagingChange;
 pub(super) use self::resources::apply;
 use self::store::Bucket;
 pub(crate) use self::{owner::parameter_stacks, resources::parameter_value};
+pub use self::{resources::StagingChange, ssm::ParametersBelowPath};
 use super::{client::OutsideBody, gate::NodeGate};
 use crate::{access::call::Call, node::replica::Replica};
 
 /// The staged resource that a request addresses.
 pub(crate) enum StagingTarget {
-    Bucket { region: String, is_shared: bool },
-    Parameter { name: String },
+    Bucket {
+        region: String,
+        is_shared: bool,
+    },
+    /// A copy from a staging bucket to an outside one.
+    CopySource,
+    Parameters(ssm::ParameterRequest),
 }
 
 /// Returns the target of a request, or `None` if it is for the outside service.
@@ -38,9 +44,13 @@ pub(super) fn target(
     body: &OutsideBody,
 ) -> Option<StagingTarget> {
     match (service, body) {
-        ("s3", _) => resources::bucket(view, call, head.uri.path().split('/').nth(1)?),
-        ("ssm", OutsideBody::Buffered(bytes)) if head.headers.get("x-amz-target")? == "AmazonSSM.GetParameter" => {
-            resources::requested_parameter(view, call, bytes).map(|name| StagingTarget::Parameter { name })
+        ("s3", _) => resources::bucket(view, call, head.uri.path().split('/').nth(1)?).or_else(|| {
+            let source = head.headers.get("x-amz-copy-source")?.to_str().ok()?;
+            let name = source.trim_start_matches('/').split(['/', '%']).next()?;
+            resources::bucket(view, call, name).map(|_| StagingTarget::CopySource)
+        }),
+        ("cloudcontrolapi" | "ssm", OutsideBody::Buffered(bytes)) => {
+            ssm::parse(view, call, head, bytes).map(StagingTarget::Parameters)
         }
         _ => None,
     }
@@ -56,7 +66,8 @@ pub(super) async fn serve<R: Replica>(
 ) -> Result<Response<ByteStream>, AdminError> {
     let key = node.tools.secrets.credentials(&node.replica.view())?;
     Ok(match target {
-        StagingTarget::Parameter { name } => resources::get_parameter(&node.replica.view(), call, &key, &name),
+        StagingTarget::Parameters(request) => ssm::serve(&node.replica.view(), call, &key, request),
+        StagingTarget::CopySource => response::S3Error::unsupported("copies").into_response(),
         StagingTarget::Bucket { region, is_shared } => {
             let name = head.uri.path().split('/').nth(1).unwrap_or_default();
             let mut bucket = Bucket::new(node.replica.clone(), key, name, call);

@@ -1,9 +1,5 @@
 //! The rows of staging buckets and parameters. A bucket's row holds its region, and a parameter's row its sealed value.
 
-use http::{Response, StatusCode};
-use serde::Deserialize;
-use serde_json::json;
-use sluice_http_client::ByteStream;
 use sluice_model::{CredentialKey, part::key_is_valid};
 use sluice_plan::{
     StateView,
@@ -13,7 +9,7 @@ use sluice_plan::{
 };
 use sluice_proto::raft::{PutRow, RowChange, Table};
 
-use super::{StagingTarget, owner, response::buffered, store};
+use super::{StagingTarget, owner, store};
 use crate::{
     access::{
         call::Call,
@@ -24,7 +20,7 @@ use crate::{
 };
 
 /// The CDK's parameters are never read from outside, where they would describe another bootstrap stack.
-const CDK_PARAMETERS: &str = "/cdk-bootstrap/";
+pub(super) const CDK_PARAMETERS: &str = "/cdk-bootstrap/";
 /// The logical IDs of the buckets in the bootstrap stacks of SAM and the CDK.
 const BOOTSTRAP_BUCKETS: [&str; 2] = ["SamCliSourceBucket", "StagingBucket"];
 const VALUE_BYTES_MAX: usize = 8 << 10;
@@ -162,7 +158,7 @@ pub(super) fn bucket(view: &StateView, call: &Call, name: &str) -> Option<Stagin
 }
 
 /// Returns the sealed value of a parameter that the members of `team` may read.
-fn parameter(view: &StateView, team: Option<&str>, name: &str) -> Option<bytes::Bytes> {
+pub(super) fn parameter(view: &StateView, team: Option<&str>, name: &str) -> Option<bytes::Bytes> {
     let stored = view.get(Table::StagingParameter, &[parameter_id(name)])?;
     owner::may_read_parameter(view, team, &stored.name).then_some(stored.bytes)
 }
@@ -174,29 +170,4 @@ pub(crate) fn parameter_value(view: &StateView, team: Option<&str>, key: &Creden
 
 fn parameter_id(name: &str) -> String {
     blake3::hash(name.trim_start_matches('/').as_bytes()).to_hex().to_string()
-}
-
-/// Returns the name in the body of `GetParameter`, if the cluster serves that parameter.
-pub(super) fn requested_parameter(view: &StateView, call: &Call, body: &[u8]) -> Option<String> {
-    #[derive(Deserialize)]
-    struct Input {
-        #[serde(rename = "Name")]
-        name: String,
-    }
-    let Input { name } = serde_json::from_slice(body).ok()?;
-    (name.starts_with(CDK_PARAMETERS) || parameter(view, call.team(), &name).is_some()).then_some(name)
-}
-
-pub(super) fn get_parameter(view: &StateView, call: &Call, key: &CredentialKey, name: &str) -> Response<ByteStream> {
-    let (status, output) = match parameter_value(view, call.team(), key, name) {
-        Some(value) => {
-            let parameter = json!({"Name": name, "Type": "String", "Value": value, "DataType": "text"});
-            (StatusCode::OK, json!({"Parameter": parameter}))
-        }
-        None => {
-            let message = format!("The parameter {name} does not exist; run `cdk bootstrap`");
-            (StatusCode::BAD_REQUEST, json!({"__type": "ParameterNotFound", "message": message}))
-        }
-    };
-    buffered(status, "application/x-amz-json-1.1", output.to_string())
 }
