@@ -126,7 +126,7 @@ pub(super) async fn invoke(
     })
 }
 
-/// Awaits an invocation for at most `total`, and only for `wait_max` if it has no process by then.
+/// Awaits an invocation for at most `total`, and only for `wait_max` if a limit has left it without a process by then.
 async fn within<T>(
     invocation: impl Future<Output = T>,
     total: Duration,
@@ -137,7 +137,10 @@ async fn within<T>(
     if let Ok(output) = timeout(wait_max, &mut invocation).await {
         return Some(output);
     }
-    if wait.is_waiting() { None } else { timeout(total.saturating_sub(wait_max), invocation).await.ok() }
+    if wait.is_waiting() && wait.has_cause() {
+        return None;
+    }
+    timeout(total.saturating_sub(wait_max), invocation).await.ok()
 }
 
 /// Queues an asynchronous invocation. Returns a 202 response if it was queued, and an error response otherwise.
@@ -198,4 +201,22 @@ fn value(values: &dyn Values, source: &ValueSource) -> String {
     let mut found = String::new();
     values.each(source, &mut |value| value.clone_into(&mut found));
     found
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[tokio::test]
+    async fn a_slow_start_is_awaited_but_a_wait_at_a_limit_ends_early() {
+        let (wait, total, wait_max) = (ProcessWait::default(), Duration::from_secs(60), Duration::from_millis(1));
+        wait.begin();
+        let slow_start = async {
+            tokio::time::sleep(wait_max * 20).await;
+            tokio::time::sleep(wait_max * 20).await;
+        };
+        assert_eq!(within(slow_start, total, &wait, wait_max).await, Some(()));
+        wait.set_cause("the node is full");
+        assert_eq!(within(tokio::time::sleep(total / 2), total, &wait, wait_max).await, None);
+    }
 }
