@@ -20,6 +20,7 @@ const DEFAULT_PORT: u32 = 7180;
 const PRELOAD: &str = "aws-sdk-v2.cjs";
 
 #[derive(Debug, Args)]
+#[command(after_help = "Example:\n  eval \"$(sluice env)\"")]
 pub(crate) struct Env {}
 
 impl Env {

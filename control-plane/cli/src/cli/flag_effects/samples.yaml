@@ -5,7 +5,7 @@ unchecked: [
   # They change nothing in the cluster.
   "* list", "* get", get, diff, top, metrics, api export, api sdk, deployment diff, route match, route test, rollout follow,
   function logs, function invoke, logs tail, logs query, logs errors, alarm history, usage export, cluster status, cluster backup,
-  team objects, stack events, template render,
+  team objects, stack events, template render, env,
   # They act on this machine or read from AWS.
   addon install, context use, init, join, join-command, dev, echo, completion, man, migrate aws,
   # Each request has a new key pair, so two cannot be compared.
@@ -172,6 +172,17 @@ commands:
   domain map: [{with: [--replace]}]
   domain rule add: [{with: [--replace]}]
   function create: [{}, {with: [--directory]}, {with: [--endpoint]}]
+  function event-source disable: &mappings
+    - values: {queue: one}
+      responses:
+        Config/Get KIND_FUNCTION:
+          stored:
+            document:
+              function:
+                eventSourceMappings:
+                  - eventSourceArn: arn:aws:sqs:us-east-1:123456789012:one
+                  - eventSourceArn: arn:aws:sqs:us-east-1:123456789012:two
+  function event-source enable: *mappings
   iam grant create: [{}, {with: [--user]}]
   plan attach: [{}, {with: [--method]}]
   plan detach:
