@@ -48,7 +48,8 @@ pub fn is_allowed(account: &Account, type_name: &str) -> bool {
 
 /// Returns whether the account allows more than the types that feature level 3 has.
 pub fn needs_level_4(account: &Account) -> bool {
-    account.stack_resource_types.iter().any(|pattern| !STACK_RESOURCE_TYPES.contains(&pattern.as_str()))
+    let is_new = |pattern: &str| !STACK_RESOURCE_TYPES.contains(&pattern) && pattern_problem(pattern).is_none();
+    account.stack_resource_types.iter().any(|pattern| is_new(pattern))
 }
 
 /// Returns the problem of a value of `stackResourceTypes`.

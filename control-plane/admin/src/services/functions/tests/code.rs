@@ -130,7 +130,8 @@ fn archives_that_cannot_be_unpacked_are_rejected() {
 
 #[tokio::test]
 async fn a_function_needs_a_stored_archive_and_an_old_client_can_replace_it() {
-    let admin = founded();
+    // From level 4 on, the cluster also marks the code as read-only.
+    let admin = founded_at(level::THIRD);
     let missing = FunctionCode { sha256: STANDARD.encode([0; 32]), ..FunctionCode::default() };
     assert!(admin.refused(put(function("f", &missing))).await.1.contains("no code archive"));
     let code = uploaded(&admin, &large_zip("a")).await;
