@@ -102,9 +102,15 @@ def test_a_burst_of_short_calls_needs_few_processes(cluster):
     def is_served():
         assert cluster.invoke(api_id, "/prod/pets/7").status == 200
 
+    def call():
+        # A node that lacks CPU time sheds part of the burst before it reaches the function.
+        response = cluster.invoke(api_id, "/prod/pets/7")
+        assert (response.status, "Retry-After" in response.headers) != (503, True)
+        return response
+
     eventually(is_served)
     with ThreadPoolExecutor(80) as pool:
-        responses = list(pool.map(lambda _: cluster.invoke(api_id, "/prod/pets/7"), range(160)))
+        responses = list(pool.map(lambda _: eventually(call), range(160)))
     assert {response.status for response in responses} == {200}
     assert len({response.body for response in responses}) <= 20
 

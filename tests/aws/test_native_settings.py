@@ -16,7 +16,7 @@ ROOTS = ["RestApi", "Stage", "Method", "Authorizer", "Route", "RouteIntegration"
 NOT_SETTINGS = {
     "the cluster sets it": "level previousDeploymentId cacheEpoch authorizerCacheEpoch emptyMaps sealedValue valueHash sealedVariables lastVersion",
     "AWS's API sets it": "allowMissingBackends basePathPosition dimensionOrder region sha256",
-    "AWS has it in another form": "documentation routeResponses mappings issuers defaultAlgorithms loadBalancerArns network certificateId lambdaSettings",
+    "AWS has it in another form": "documentation routeResponses mappings issuers defaultAlgorithms loadBalancerArns network certificateId lambdaSettings eventInvokeConfigs",
     "it defines a backend that AWS's API cannot create": "aggregation directory credential",
 }
 OF_METHOD = {"protection": {"maxInFlight": 50}, "cacheStaleIfErrorSeconds": 60}
