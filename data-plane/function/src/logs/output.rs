@@ -11,7 +11,7 @@ use super::framing::{Entry, Splitter};
 /// Maximum consecutive reads, so that a process that writes endlessly cannot starve other tasks.
 const READS_MAX: usize = 64;
 
-/// What a read does with an entry whose end has not arrived.
+/// The handling of a log entry whose end has not arrived.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) enum Incomplete {
     Buffer,
