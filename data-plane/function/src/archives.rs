@@ -15,7 +15,7 @@ use std::{fs, io};
 use sluice_model::code::archive_key;
 use tokio::task::JoinSet;
 
-use crate::code::{archives_directory, make_folder};
+use crate::code::{archives_directory, make_directory};
 use crate::download::{CodeSource, DownloadError, ensure};
 
 /// A prefetch starts only if fewer than this many downloads are in flight.
@@ -141,7 +141,7 @@ impl Entry {
 
 fn create_directory(root: &Path) -> io::Result<PathBuf> {
     let directory = archives_directory(root);
-    make_folder(root)?;
+    make_directory(root)?;
     fs::create_dir_all(&directory)?;
     Ok(directory)
 }

@@ -19,11 +19,11 @@ use zip::ZipArchive;
 use crate::launch::FunctionUser;
 
 /// The subdirectory of the node's functions directory into which archives are unpacked.
-const FOLDER: &str = "code";
+const CODE_DIRECTORY: &str = "code";
 /// The base mode of unpacked files: only the owner can write. The execute bits come from the archive.
 const MODE: u32 = 0o644;
 const RUN: u32 = 0o111;
-const FOLDER_MODE: u32 = 0o711;
+const DIRECTORY_MODE: u32 = 0o711;
 
 /// The code of a function.
 #[derive(Debug)]
@@ -52,14 +52,14 @@ impl Code {
                 .map_err(|error| format!("the function's code is not valid Base64: {error}"))?;
             return Self::unpacked(Cursor::new(archive), &function.function_name, own, user);
         }
-        let folder = PathBuf::from(code.directory);
-        if !folder.is_dir() {
-            let missing = folder.display();
+        let directory = PathBuf::from(code.directory);
+        if !directory.is_dir() {
+            let missing = directory.display();
             return Err(format!(
                 "the directory {missing} does not exist on this data node; put the function's code there"
             ));
         }
-        Ok(Self::Placed(folder))
+        Ok(Self::Placed(directory))
     }
 
     fn unpacked(archive: impl Read + Seek, name: &str, own: &Path, user: Option<FunctionUser>) -> Result<Self, String> {
@@ -71,17 +71,17 @@ impl Code {
     }
 
     /// Returns the directory that contains the code.
-    pub(crate) fn folder(&self) -> &Path {
+    pub(crate) fn directory(&self) -> &Path {
         match self {
-            Self::Placed(folder) => folder,
-            Self::Unpacked(folder) => folder.path(),
+            Self::Placed(directory) => directory,
+            Self::Unpacked(directory) => directory.path(),
         }
     }
 
     /// Removes unpacked code that was left behind when the node was killed.
     pub(crate) fn remove_leftovers(own: &Path) {
         // Usually there is nothing to remove.
-        drop(fs::remove_dir_all(own.join(FOLDER)));
+        drop(fs::remove_dir_all(own.join(CODE_DIRECTORY)));
     }
 }
 
@@ -91,18 +91,20 @@ pub(crate) fn archives_directory(own: &Path) -> PathBuf {
 }
 
 /// Creates a directory that every user can traverse, regardless of the umask. The modes of its contents are unaffected.
-pub(crate) fn make_folder(path: &Path) -> io::Result<()> {
+pub(crate) fn make_directory(path: &Path) -> io::Result<()> {
     fs::create_dir_all(path)?;
-    fs::set_permissions(path, Permissions::from_mode(FOLDER_MODE))
+    fs::set_permissions(path, Permissions::from_mode(DIRECTORY_MODE))
 }
 
 /// Creates an empty directory for unpacked files. Its name starts with `prefix`.
 pub(crate) fn create_directory(own: &Path, prefix: &str) -> Result<TempDir, String> {
-    let folder = own.join(FOLDER);
-    let created =
-        make_folder(own).and_then(|()| make_folder(&folder)).and_then(|()| TempDir::with_prefix_in(prefix, &folder));
-    created
-        .map_err(|error| format!("cannot create a directory for the function's code in {}: {error}", folder.display()))
+    let directory = own.join(CODE_DIRECTORY);
+    let created = make_directory(own)
+        .and_then(|()| make_directory(&directory))
+        .and_then(|()| TempDir::with_prefix_in(prefix, &directory));
+    created.map_err(|error| {
+        format!("cannot create a directory for the function's code in {}: {error}", directory.display())
+    })
 }
 
 /// Makes `user`, if there is one, the owner of unpacked files.
@@ -123,8 +125,8 @@ fn give(place: &Path, user: FunctionUser) -> io::Result<()> {
     Ok(())
 }
 
-/// Unpacks an archive into the empty directory `folder`. Returns the total size of its files.
-pub(crate) fn unpack(archive: impl Read + Seek, folder: &Path, bytes_max: u64) -> Result<u64, String> {
+/// Unpacks an archive into an empty `directory`. Returns the total size of its files.
+pub(crate) fn unpack(archive: impl Read + Seek, directory: &Path, bytes_max: u64) -> Result<u64, String> {
     let said = |error: &dyn std::fmt::Display| error.to_string();
     let mut archive = ZipArchive::new(archive).map_err(|error| said(&error))?;
     if archive.len() > CODE_ENTRIES_MAX {
@@ -141,12 +143,12 @@ pub(crate) fn unpack(archive: impl Read + Seek, folder: &Path, bytes_max: u64) -
         let Some(relative) = entry.enclosed_name() else {
             return Err(format!("{name:?} points outside the function's directory"));
         };
-        let path = folder.join(&relative);
+        let path = directory.join(&relative);
         if entry.is_dir() && !entry.is_symlink() {
             fs::create_dir_all(&path).map_err(of_entry)?;
             continue;
         }
-        fs::create_dir_all(path.parent().unwrap_or(folder)).map_err(of_entry)?;
+        fs::create_dir_all(path.parent().unwrap_or(directory)).map_err(of_entry)?;
         if entry.is_symlink() {
             links.add(relative, entry).map_err(|error| error.to_string())?;
             continue;
@@ -159,7 +161,7 @@ pub(crate) fn unpack(archive: impl Read + Seek, folder: &Path, bytes_max: u64) -
     }
     // A link with entries below it fails here, because its path is already a directory.
     for (path, target) in links.into_checked().map_err(|error| error.to_string())? {
-        symlink(target, folder.join(&path)).map_err(|error| format!("{path:?}: {error}"))?;
+        symlink(target, directory.join(&path)).map_err(|error| format!("{path:?}: {error}"))?;
     }
     Ok(bytes_max - left)
 }
@@ -186,16 +188,16 @@ mod tests {
     }
 
     #[test]
-    fn an_archive_becomes_a_folder_that_goes_with_its_processes() {
+    fn an_unpacked_archive_is_deleted_with_its_code() {
         let own = tempfile::tempdir().unwrap();
         let files: &[(&str, &[u8], u32)] = &[("lib/a.js", b"1", 0o600), ("bootstrap", b"#!", 0o755)];
         let code = Code::of(&function(files), own.path(), None).unwrap();
-        let folder = code.folder().to_owned();
-        assert_eq!(fs::read(folder.join("lib/a.js")).unwrap(), b"1");
-        let is_run = |name: &str| fs::metadata(folder.join(name)).unwrap().permissions().mode() & 0o100 != 0;
+        let directory = code.directory().to_owned();
+        assert_eq!(fs::read(directory.join("lib/a.js")).unwrap(), b"1");
+        let is_run = |name: &str| fs::metadata(directory.join(name)).unwrap().permissions().mode() & 0o100 != 0;
         assert!(is_run("bootstrap") && !is_run("lib/a.js"));
         drop(code);
-        assert!(!folder.exists());
+        assert!(!directory.exists());
     }
 
     #[test]
@@ -218,7 +220,7 @@ mod tests {
         let own = tempfile::tempdir().unwrap();
         let refused = |function: &Function| {
             let refused = Code::of(function, own.path(), None).unwrap_err();
-            assert_eq!(fs::read_dir(own.path().join(FOLDER)).unwrap().count(), 0);
+            assert_eq!(fs::read_dir(own.path().join(CODE_DIRECTORY)).unwrap().count(), 0);
             refused
         };
         assert!(refused(&function(&[("../out.js", b"1", 0o644)])).contains("out.js"));

@@ -384,11 +384,11 @@ impl Host {
             self.counts.set(self.running as f64);
             let (installed, updates) = (Arc::clone(&pool.installed), self.update_sender.clone());
             let (warden, logs) = (self.warden.clone(), self.logs.clone());
-            let (folder, user) = (self.settings.folder.clone(), self.settings.user);
+            let (directory, user) = (self.settings.folder.clone(), self.settings.user);
             let (isolation, environment) = (Arc::clone(&self.isolation), self.environment.clone());
             let (owner, dispatcher) = (pool.owner(), self.dispatcher.clone());
             let start =
-                Start { installed, owner, warden, isolation, logs, folder, user, updates, dispatcher, environment };
+                Start { installed, owner, warden, isolation, logs, directory, user, updates, dispatcher, environment };
             self.processes.spawn(start.run());
         }
         if let Some(pool) = self.pools.get_mut(&digest) {

@@ -143,9 +143,9 @@ mod tests {
         for number in 0..100 {
             logs.write("loud", &number.to_string(), &long);
         }
-        let kept = logs.of("loud");
-        assert!(kept.len() > 10 && kept.len() * long.len() <= LOG_BYTES_MAX, "{}", kept.len());
-        assert_eq!(kept.last().unwrap().request_id, "99");
+        let retained = logs.of("loud");
+        assert!(retained.len() > 10 && retained.len() * long.len() <= LOG_BYTES_MAX, "{}", retained.len());
+        assert_eq!(retained.last().unwrap().request_id, "99");
         assert_eq!(logs.of("other").len(), 1);
         logs.write("other", "99", "two");
         let written = logs.of_request("99").into_iter().map(|event| event.message.len());

@@ -67,7 +67,7 @@ pub(crate) struct Start {
     pub(crate) isolation: Arc<Isolation>,
     pub(crate) logs: Logs,
     /// The node's functions directory, for unpacked code and runtime scripts.
-    pub(crate) folder: PathBuf,
+    pub(crate) directory: PathBuf,
     pub(crate) user: Option<FunctionUser>,
     pub(crate) updates: mpsc::Sender<(Digest, Update)>,
     pub(crate) dispatcher: Dispatcher,
@@ -100,13 +100,13 @@ impl Start {
 
     /// Replaces local directory paths in an error payload with Lambda's standard paths, so that callers do not see the node's paths.
     fn public_error(&self, error: Bytes) -> Bytes {
-        let (clients, mut aliases) = (clients_directory(&self.folder), Vec::new());
+        let (clients, mut aliases) = (clients_directory(&self.directory), Vec::new());
         if let Some((code, layers)) = self.installed.code.get() {
-            aliases.push((code.folder(), "/var/task"));
+            aliases.push((code.directory(), "/var/task"));
             aliases.extend(layers.as_ref().map(|layers| (layers.path(), "/opt")));
         }
         // The functions directory comes last, because it contains the others.
-        aliases.extend([(&*clients, "/var/runtime"), (&*self.folder, "/var/runtime")]);
+        aliases.extend([(&*clients, "/var/runtime"), (&*self.directory, "/var/runtime")]);
         with_lambda_paths(error, &aliases)
     }
 
@@ -128,9 +128,12 @@ impl Start {
         let failed = |failure: std::io::Error| format!("the process cannot be started: {failure}");
         let function = Arc::clone(&self.installed.function);
         let code = self.installed.code.get_or_try_init(|| async {
-            let (function, folder, user) = (Arc::clone(&function), self.folder.clone(), self.user);
+            let (function, directory, user) = (Arc::clone(&function), self.directory.clone(), self.user);
             let finding = tokio::task::spawn_blocking(move || {
-                Ok((Code::of(&function.document, &folder, user)?, layers::install(&function.document, &folder, user)?))
+                Ok((
+                    Code::of(&function.document, &directory, user)?,
+                    layers::install(&function.document, &directory, user)?,
+                ))
             });
             finding.await.unwrap_or_else(|panic| Err(panic.to_string()))
         });
@@ -142,7 +145,7 @@ impl Start {
         let address = listener.local_addr().map_err(failed)?;
         let sandbox = self.isolation.sandbox(&function.document, code, layers)?;
         let (task_root, layer_root) = (sandbox.task_root(), sandbox.layer_root());
-        let directories = Directories { node: &self.folder, code: code.folder(), layers, task_root, layer_root };
+        let directories = Directories { node: &self.directory, code: code.directory(), layers, task_root, layer_root };
         let mut program = program::build(&function, &environment.variables, directories, address, interpreter).await?;
         let log = LogWriter::new(self.logs.clone(), &function);
         program.environment.extend(log.variables());

@@ -32,29 +32,29 @@ impl Warden {
     pub(crate) fn watch(&self, leader: Pid) -> io::Result<Group> {
         // Create the guard first, so that the group is killed even if registration fails.
         let group = Group { leader, warden: self.clone() };
-        self.tell('+', leader)?;
+        self.notify('+', leader)?;
         Ok(group)
     }
 
     /// Registers (`+`) or unregisters (`-`) a process group. The short write does not block, because the warden reads continuously.
-    fn tell(&self, sign: char, leader: Pid) -> io::Result<()> {
-        let mut way = self.0.lock().unwrap_or_else(PoisonError::into_inner);
-        if way.is_none() {
-            let (heard, said) = io::pipe()?;
+    fn notify(&self, sign: char, leader: Pid) -> io::Result<()> {
+        let mut pipe = self.0.lock().unwrap_or_else(PoisonError::into_inner);
+        if pipe.is_none() {
+            let (reader, writer) = io::pipe()?;
             // Tokio reaps the child when it exits.
-            drop(Command::from(launch::warden()).stdin(heard).spawn()?);
-            *way = Some(said);
+            drop(Command::from(launch::warden()).stdin(reader).spawn()?);
+            *pipe = Some(writer);
         }
-        let told = way.as_mut().map_or(Ok(()), |way| way.write_all(format!("{sign}{leader}\n").as_bytes()));
+        let written = pipe.as_mut().map_or(Ok(()), |pipe| pipe.write_all(format!("{sign}{leader}\n").as_bytes()));
         // If the warden died, the next call starts a new one, which knows only the groups registered from then on.
-        told.inspect_err(|_| *way = None)
+        written.inspect_err(|_| *pipe = None)
     }
 }
 
 impl Drop for Group {
     fn drop(&mut self) {
         let _ = killpg(self.leader, Signal::SIGKILL);
-        drop(self.warden.tell('-', self.leader));
+        drop(self.warden.notify('-', self.leader));
     }
 }
 

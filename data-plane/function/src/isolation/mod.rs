@@ -33,7 +33,7 @@ pub trait HiddenPaths: Debug + Send + Sync {
 /// A node's confinement of its functions.
 #[derive(Debug)]
 pub(crate) struct Isolation {
-    folder: PathBuf,
+    directory: PathBuf,
     user: Option<FunctionUser>,
     mechanisms: Mechanisms,
     /// `None` if confinement is off.
@@ -54,9 +54,9 @@ impl Isolation {
     ) -> Self {
         // Left behind if the node was killed.
         drop(std::fs::remove_dir_all(settings.folder.join(TMP)));
-        let (folder, user) = (settings.folder.clone(), settings.user);
+        let (directory, user) = (settings.folder.clone(), settings.user);
         Self {
-            folder,
+            directory,
             user,
             mechanisms,
             hidden,

@@ -15,7 +15,7 @@ use sluice_proto::model::Function;
 use tempfile::TempDir;
 
 use super::{Isolation, TMP};
-use crate::code::{Code, make_folder};
+use crate::code::{Code, make_directory};
 use crate::runtime::search_paths;
 
 /// Maximum open files per function process. AWS: 1,024.
@@ -60,7 +60,7 @@ impl Isolation {
         layers: Option<&Path>,
     ) -> Result<Sandbox, String> {
         let (hidden, fingerprint) = self.refresh();
-        let (mut task_root, mut layer_root) = (code.folder(), layers.unwrap_or(Path::new(LAYER_ROOT)));
+        let (mut task_root, mut layer_root) = (code.directory(), layers.unwrap_or(Path::new(LAYER_ROOT)));
         let real = task_root.canonicalize().map_err(|error| format!("cannot open {}: {error}", task_root.display()))?;
         let can_mount = |parent: &str| self.mechanisms.mount_namespace && Path::new(parent).is_dir();
         let mut policy = Policy::default();
@@ -110,15 +110,15 @@ impl Isolation {
         policy.user = self.user.map(|user| (user.uid, user.gid));
         if self.is_enabled() {
             policy.required = std::env::split_paths(&path).filter(|path| path.to_str().is_some()).collect();
-            let others = self.other_directories(&self.folder, &policy);
+            let others = self.other_directories(&self.directory, &policy);
             policy.hidden.extend(others);
         }
         policy.command(arguments, [("PATH".to_owned(), path)])
     }
 
     fn create_tmp(&self) -> io::Result<TempDir> {
-        let parent = self.folder.join(TMP);
-        make_folder(&self.folder).and_then(|()| make_folder(&parent))?;
+        let parent = self.directory.join(TMP);
+        make_directory(&self.directory).and_then(|()| make_directory(&parent))?;
         let tmp = tempfile::Builder::new().prefix("").permissions(Permissions::from_mode(0o700)).tempdir_in(parent)?;
         self.user.map(|user| chown(tmp.path(), Some(user.uid), Some(user.gid))).transpose()?;
         Ok(tmp)
@@ -159,7 +159,7 @@ impl Sandbox {
                 .iter()
                 .flat_map(std::env::split_paths)
                 .filter(|path| path.is_absolute() && path.to_str().is_some());
-            policy.required = named.chain([self.code.clone(), self.isolation.folder.clone()]).collect();
+            policy.required = named.chain([self.code.clone(), self.isolation.directory.clone()]).collect();
             policy.read_only.extend(readable);
             let others = self.isolation.other_directories(&self.code, &policy);
             policy.hidden.extend(others);

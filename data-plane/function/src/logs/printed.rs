@@ -174,9 +174,9 @@ mod tests {
     const ID: &str = "0193f1c2-7a5e-7c33-9d1f-2f1f0c7a9b10";
 
     #[derive(Default)]
-    struct Taken(Mutex<Vec<Arc<Batch>>>);
+    struct RecordingSink(Mutex<Vec<Arc<Batch>>>);
 
-    impl LineSink for Taken {
+    impl LineSink for RecordingSink {
         fn take(&self, batch: Arc<Batch>) {
             self.0.lock().unwrap().push(batch);
         }
@@ -187,14 +187,14 @@ mod tests {
     }
 
     /// Simulates an invocation that prints `lines` lines, and returns what the sink receives.
-    fn kept(stage: Option<StageName>, lines: u64) -> Vec<String> {
-        let taken = Arc::new(Taken::default());
+    fn exported(stage: Option<StageName>, lines: u64) -> Vec<String> {
+        let sink = Arc::new(RecordingSink::default());
         let mut printed = Printed::new(&event(stage));
         (0..lines).for_each(|number| printed.add(number, &format!("line {number}")));
-        let logs = Logs { sinks: Sinks::new(vec![Arc::clone(&taken) as Arc<dyn LineSink>]), ..Logs::default() };
+        let logs = Logs { sinks: Sinks::new(vec![Arc::clone(&sink) as Arc<dyn LineSink>]), ..Logs::default() };
         printed.export("shop", StatusCode::OK, &logs);
         logs.hand_over();
-        let batches = taken.0.lock().unwrap();
+        let batches = sink.0.lock().unwrap();
         let text: Vec<u8> = batches.iter().flat_map(|batch| batch.text.clone()).collect();
         let heads: usize = batches.iter().flat_map(|batch| &batch.heads).map(|head| head.bytes as usize).sum();
         assert_eq!(heads, text.len());
@@ -202,16 +202,16 @@ mod tests {
     }
 
     #[test]
-    fn of_many_lines_the_first_and_the_last_are_kept_and_how_many_are_not() {
+    fn long_output_is_exported_as_its_first_and_last_lines_and_a_count() {
         let stage = || Some(("pets".into(), "prod".into()));
-        let said = |text: &str| format!("({ID}) Function shop: {text}");
-        assert_eq!(kept(stage(), 2), [said("line 0"), said("line 1")]);
-        let lines = kept(stage(), 5_000);
+        let line = |text: &str| format!("({ID}) Function shop: {text}");
+        assert_eq!(exported(stage(), 2), [line("line 0"), line("line 1")]);
+        let lines = exported(stage(), 5_000);
         assert!((200..300).contains(&lines.len()), "{}", lines.len());
-        assert_eq!([&lines[0], lines.last().unwrap()], [&said("line 0"), &said("line 4999")]);
+        assert_eq!([&lines[0], lines.last().unwrap()], [&line("line 0"), &line("line 4999")]);
         let left_out = 5_000 - (lines.len() - 1);
-        assert!(lines.contains(&said(&format!("[{left_out} of 5000 lines omitted]"))), "{lines:#?}");
-        assert_eq!(kept(stage(), 0), [""; 0]);
-        assert_eq!(kept(None, 2), [""; 0], "it comes of no stage");
+        assert!(lines.contains(&line(&format!("[{left_out} of 5000 lines omitted]"))), "{lines:#?}");
+        assert_eq!(exported(stage(), 0), [""; 0]);
+        assert_eq!(exported(None, 2), [""; 0], "the event has no stage");
     }
 }

@@ -12,7 +12,7 @@ use std::time::Duration;
 use tempfile::NamedTempFile;
 use tokio::{process::Command, sync::Mutex, time::timeout};
 
-use crate::code::make_folder;
+use crate::code::make_directory;
 use crate::error::executable_memory_hint;
 
 /// The names and contents of a client's files. The first is the entry point.
@@ -105,7 +105,7 @@ fn has_content(file: &Path, content: &str) -> bool {
 /// Replaces a file atomically. Functions may run as another user, who must be able to read it.
 fn write(node: &Path, name: &str, content: &str) -> io::Result<()> {
     let directory = directory(node);
-    make_folder(node)?;
+    make_directory(node)?;
     fs::create_dir_all(&directory)?;
     fs::set_permissions(&directory, Permissions::from_mode(0o755))?;
     let mut file = NamedTempFile::new_in(&directory)?;

@@ -194,8 +194,8 @@ fn defaults(
 }
 
 /// Returns the reserved environment variables, which a function cannot override.
-fn reserved(function: &Function, version: &str, folder: &Path, api: SocketAddr) -> Vec<(&'static str, OsString)> {
-    let (name, folder) = (&function.function_name, folder.as_os_str());
+fn reserved(function: &Function, version: &str, directory: &Path, api: SocketAddr) -> Vec<(&'static str, OsString)> {
+    let (name, directory) = (&function.function_name, directory.as_os_str());
     let text = |text: String| OsString::from(text);
     vec![
         ("AWS_EXECUTION_ENV", text(format!("AWS_Lambda_{}", function.runtime))),
@@ -204,7 +204,7 @@ fn reserved(function: &Function, version: &str, folder: &Path, api: SocketAddr) 
         ("AWS_LAMBDA_FUNCTION_VERSION", version.into()),
         ("AWS_LAMBDA_INITIALIZATION_TYPE", "on-demand".into()),
         ("AWS_LAMBDA_RUNTIME_API", text(api.to_string())),
-        ("LAMBDA_TASK_ROOT", folder.into()),
+        ("LAMBDA_TASK_ROOT", directory.into()),
         ("_HANDLER", (&function.handler).into()),
     ]
 }
@@ -238,12 +238,18 @@ mod tests {
     #[test]
     fn a_program_is_found_as_a_shell_finds_it_and_a_missing_one_is_named() {
         let own = tempfile::tempdir().unwrap();
-        let folder = own.path();
+        let directory = own.path();
         let api = SocketAddr::from(([127, 0, 0, 1], 1));
-        let path = folder.to_str().unwrap();
-        let directories =
-            Directories { node: folder, code: folder, layers: None, task_root: folder, layer_root: Path::new(OPT) };
-        let settings = FunctionSettings { folder: folder.into(), user: None, processes_max: 1, idle: Duration::ZERO };
+        let path = directory.to_str().unwrap();
+        let directories = Directories {
+            node: directory,
+            code: directory,
+            layers: None,
+            task_root: directory,
+            layer_root: Path::new(OPT),
+        };
+        let settings =
+            FunctionSettings { folder: directory.into(), user: None, processes_max: 1, idle: Duration::ZERO };
         let isolation = Isolation::new(&settings, sluice_confine::Mechanisms::default(), None);
         let run = |runtime: &str| {
             let function = function(runtime, &[("PATH", path)]);
@@ -258,8 +264,8 @@ mod tests {
             assert!(refused.contains(missing) && refused.contains(path), "{refused}");
         }
         let program = |name: &str| {
-            std::fs::write(folder.join(name), "").unwrap();
-            std::fs::set_permissions(folder.join(name), Permissions::from_mode(0o755)).unwrap();
+            std::fs::write(directory.join(name), "").unwrap();
+            std::fs::set_permissions(directory.join(name), Permissions::from_mode(0o755)).unwrap();
         };
         program("python3");
         let found = run("python3.12").unwrap();
@@ -272,6 +278,6 @@ mod tests {
         assert_eq!(variable("AWS_LAMBDA_FUNCTION_VERSION").unwrap(), "7");
         program("node");
         run("nodejs20.x").unwrap();
-        assert_eq!(std::fs::read_to_string(folder.join("runtime/nodejs.cjs")).unwrap(), clients::NODEJS[0].1);
+        assert_eq!(std::fs::read_to_string(directory.join("runtime/nodejs.cjs")).unwrap(), clients::NODEJS[0].1);
     }
 }
