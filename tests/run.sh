@@ -110,7 +110,7 @@ pytest() {
     (
         cd tests/aws
         SLUICE_BINARY="$CARGO_TARGET_DIR/debug/sluice" python3 -B -m pytest -q --junit-xml "$run.xml" \
-            --numprocesses "$client_workers" --dist loadfile "${tier_flags[@]}" "${@#tests/aws/}"
+            --numprocesses "$client_workers" --dist loadfile --no-loadscope-reorder "${tier_flags[@]}" "${@#tests/aws/}"
     ) || record_failure $? 5
 }
 

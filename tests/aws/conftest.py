@@ -6,6 +6,7 @@ import socketserver
 import ssl
 import subprocess
 import sys
+from collections import Counter
 from pathlib import Path
 
 import pytest
@@ -34,6 +35,10 @@ def pytest_collection_modifyitems(config, items):
     for item in items:
         if config.getoption("--skip-slow") and item.get_closest_marker("slow"):
             item.add_marker(pytest.mark.skip("slow tier"), append=False)
+    # An idle production cluster uses a quarter of a core, so its files run last. In each group, files with more tests start first.
+    sizes = Counter(item.path for item in items)
+    on_production = {item.path for item in items if "production" in item.fixturenames or "production" in item.name}
+    items.sort(key=lambda item: (item.path in on_production, -sizes[item.path], item.path))
 
 
 @pytest.hookimpl(optionalhook=True)
