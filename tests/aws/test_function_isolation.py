@@ -10,11 +10,10 @@ from pathlib import Path
 
 import pytest
 from daemons import Node
-from harness import SLUICE, archive, eventually, request
+from harness import archive, eventually, request
 from lambda_support import create_function, invoke, unique
 from secure_cluster import start_control_nodes
 
-ROOT = Path(__file__).resolve().parents[2]
 HANDLER = """
 import os, socket, subprocess, tempfile
 from pathlib import Path
@@ -231,11 +230,3 @@ def test_confinement_off_and_missing_runtime_are_problems():
         machine.expect_problems(["confinement-off", "function-runtime-missing"])
         machine.client.delete_function(FunctionName=name)
         machine.expect_problems(["confinement-off"])
-
-
-@pytest.mark.slow
-def test_packaged_functions_are_confined_under_systemd_across_a_reboot(tmp_path):
-    if os.geteuid() != 0 or os.uname().machine != "x86_64":
-        pytest.skip("needs root on amd64")
-    subprocess.run([ROOT / "deploy/package.sh", "--programs", Path(SLUICE).parent, "--development", "--output", tmp_path], check=True)
-    subprocess.run([ROOT / "tests/package/systemd.sh", *tmp_path.glob("*.deb")], check=True)

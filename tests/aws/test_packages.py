@@ -128,11 +128,24 @@ def test_training_workloads_get_their_expected_responses():
     succeed(sys.executable, "-B", ROOT / "deploy/package/training/train.py", SLUICE, PROGRAMS / "sluice-data", "--scale", "0.01")
 
 
-@pytest.mark.slow
-def test_installed_packages_serve_an_api_and_the_console(tmp_path):
+@pytest.fixture(scope="module")
+def packages(tmp_path_factory):
+    """A directory with the packages of the programs under test. Only one build can run at a time, because it uses a fixed path in the cache."""
     if run("unshare", "--mount", "true").returncode != 0:
         pytest.skip("mount namespaces need root")
     if not any(map(shutil.which, ["micromamba", "mamba", "conda"])):
         pytest.skip("the image's Node.js needs micromamba, mamba or conda")
-    succeed(ROOT / "deploy/package.sh", "--programs", PROGRAMS, "--development", "--output", tmp_path)
-    succeed(ROOT / "tests/package/check.sh", tmp_path, "checksums", "deb", "tarball", "image", "functions_image")
+    directory = tmp_path_factory.mktemp("packages")
+    succeed(ROOT / "deploy/package.sh", "--programs", PROGRAMS, "--development", "--output", directory)
+    return directory
+
+
+@pytest.mark.slow
+def test_installed_packages_serve_an_api_and_the_console(packages):
+    succeed(ROOT / "tests/package/check.sh", packages, "checksums", "deb", "tarball", "image", "functions_image")
+
+
+@pytest.mark.slow
+@pytest.mark.skipif(os.geteuid() != 0 or os.uname().machine != "x86_64", reason="needs root on amd64")
+def test_packaged_functions_are_confined_under_systemd_across_a_reboot(packages):
+    succeed(ROOT / "tests/package/systemd.sh", *packages.glob("*.deb"))
