@@ -111,6 +111,19 @@ class ProductionCluster(Cluster):
             service.start()
             eventually(lambda: self._assert_ready(role, node), timeout=60)
 
+    def address(self, role, node):
+        """Returns the address by which the CLI names a `control` or `data` node."""
+        if role == "data":
+            return urllib.parse.urlsplit(self.ready["gateway"][node]).netloc
+        members = self.cli("cluster", "status")["members"]
+        return next(member["peerAddress"] for member in members if self.ready["admin"][node].endswith(member["publicAddress"]))
+
+    def restart(self, role, node):
+        """Drains a node, restarts it with the installed program, and waits until it is ready."""
+        self.cli("node", "drain", self.address(role, node))
+        self.machines[node].run(f"systemctl restart sluice-{role}")
+        eventually(lambda: self._assert_ready(role, node), timeout=60)
+
     def change_leader(self):
         """Kills the leader, restarts it once another node has been elected, and returns the new leader's index."""
         with self.killed("control", self.leader()):
@@ -134,11 +147,12 @@ def connect_outside_services(machine, url):
 
 
 @contextlib.contextmanager
-def start_production(directory, outside_url, environment):
-    """Yields the cluster as an admin uses it. `environment` has further variables for the daemons."""
+def start_production(directory, outside_url, environment, programs=None):
+    """Yields the cluster as an admin uses it. `environment` has further variables for the daemons, and `programs` is another release's directory."""
     with contextlib.ExitStack() as stack:
         machines = [Machine(directory / f"machine-{number}", f"127.0.0.{number}", environment) for number in (1, 2, 3)]
         for machine in machines:
+            machine.install(programs)
             stack.callback(machine.power_off)
         # The first machine binds every port on 127.0.0.1, so no concurrent cluster is given the same one.
         first, ports = machines[0], free_ports()

@@ -42,12 +42,17 @@ class Machine:
         (root / "run").mkdir()
         self.bin = root / "usr/local/bin"
         self.bin.mkdir(parents=True)
-        for name in ("sluice", "sluice-control", "sluice-data"):
-            (self.bin / name).symlink_to(Path(SLUICE).resolve().with_name(name))
+        self.install()
         for name in ("systemctl", "journalctl"):
             command = shlex.join([sys.executable, "-S", fake_systemd.__file__, str(root), name])
             (self.bin / name).write_text(f'#!/bin/sh\nexec {command} "$@"\n')
             (self.bin / name).chmod(0o755)
+
+    def install(self, programs=None):
+        """Installs the programs of the directory `programs`, or those under test. Running nodes are not restarted."""
+        for name in ("sluice", "sluice-control", "sluice-data"):
+            (self.bin / name).unlink(missing_ok=True)
+            (self.bin / name).symlink_to((programs or Path(SLUICE).resolve().parent) / name)
 
     def run(self, line, status=0, stdin=""):
         """Runs a command line in a shell with a strict umask."""
