@@ -2,7 +2,7 @@
 
 use std::ffi::OsString;
 use std::sync::Arc;
-use std::time::{Duration, Instant};
+use std::time::{Duration, Instant, SystemTime};
 
 use serde_json::Value;
 use sluice_compile::LocalFunction;
@@ -12,7 +12,7 @@ use super::framing::{Entry, split_point};
 use super::level::Level;
 use super::platform::{PlatformEvent, Report, Status, microseconds};
 use super::source::Source;
-use super::{Logs, now_ms};
+use super::{Logs, now_ms, unix_ms};
 
 /// Maximum bytes of the error type that a process reports for its initialization.
 const ERROR_TYPE_BYTES_MAX: usize = 128;
@@ -78,9 +78,10 @@ impl LogWriter {
     }
 
     /// Logs the start of an invocation, and attributes further output to it.
-    pub(crate) fn start(&mut self, request_id: &str) {
-        (self.request_id, self.started) = (request_id.into(), Instant::now());
-        self.push_platform(PlatformEvent::Start);
+    pub(crate) fn start(&mut self, request_id: &str, (started, time): (Instant, SystemTime)) {
+        (self.request_id, self.started) = (request_id.into(), started);
+        let header = Header { time_ms: unix_ms(time), ..self.header() };
+        self.logs.update(&self.source.function, |buffer| buffer.push_platform(header, PlatformEvent::Start));
     }
 
     /// Withdraws the start of an invocation that moves to another process.

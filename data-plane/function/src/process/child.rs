@@ -3,7 +3,7 @@
 use std::pin::Pin;
 use std::process::ExitStatus;
 use std::sync::Arc;
-use std::time::Duration;
+use std::time::{Duration, SystemTime};
 
 use bytes::Bytes;
 use http::StatusCode;
@@ -211,11 +211,11 @@ impl Supervisor {
         self.export_output(StatusCode::OK);
     }
 
-    /// Attributes further output to `event`.
-    pub(super) fn start(&mut self, event: &LocalEvent) {
+    /// Attributes further output to `event`, which was sent at `started`.
+    pub(super) fn start(&mut self, event: &LocalEvent, started: (std::time::Instant, SystemTime)) {
         self.log.request_id.clone_from(&event.request_id);
         (self.log.printed, self.log.bytes) = (Printed::new(event), 0);
-        self.log.writer.start(&event.request_id);
+        self.log.writer.start(&event.request_id, started);
     }
 
     /// Logs the remaining output of the current invocation, and its report.

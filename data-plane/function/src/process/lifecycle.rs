@@ -191,14 +191,17 @@ impl Process {
         self.child.sandbox.is_outdated()
     }
 
-    /// Sends the event of `call`. Returns the next step if the process cannot take it.
-    async fn send(&mut self, call: &Call) -> Result<(), Step> {
+    /// Sends the event of `call` and starts its invocation. Returns the next step if the process cannot take it.
+    async fn send(&mut self, call: &mut Call) -> Result<(), Step> {
         self.child.flush_idle_output().await;
         if let Some(runtime) = call.runtime.as_ref().filter(|_| self.link.channel.is_some()) {
             self.child.task.move_to(runtime).await;
         }
-        let Call { function, event, .. } = call;
-        let deadline = SystemTime::now() + self.child.timeout();
+        let Call { function, event, reply, .. } = call;
+        // The clocks are read first, because the woken process can run its whole handler before this thread continues.
+        let started = (std::time::Instant::now(), SystemTime::now());
+        reply.start();
+        let deadline = started.1 + self.child.timeout();
         let invocation = Invocation {
             payload: event.payload.clone(),
             request_id: event.request_id.clone(),
@@ -208,11 +211,12 @@ impl Process {
             trace_id: event.trace_id.clone(),
             chunks: event.chunks.clone(),
         };
-        match &mut self.link.channel {
+        let sent = match &mut self.link.channel {
             // The first call of a process fails instead, because every new process might do the same.
             Some(channel) => (channel.send(&invocation) || !self.has_responded).then_some(()).ok_or(Step::End),
             None => self.link.next.take().and_then(|next| next.send(invocation).ok()).ok_or(Step::AwaitRequest(None)),
-        }
+        };
+        sent.inspect(|()| self.child.start(event, started)).inspect_err(|_| reply.requeue())
     }
 
     /// Runs one invocation.
@@ -220,13 +224,11 @@ impl Process {
         // Only a process without a channel streams, or leaves a Runtime API event unread.
         let api = self.link.channel.is_none().then(|| (self.link.api.unread(), self.link.api.streams.started()));
         let has_streamed = |link: &Link| api.is_some_and(|(_, streams)| link.api.streams.started() > streams);
-        if let Err(step) = self.send(&call).await {
+        if let Err(step) = self.send(&mut call).await {
             start.report(Update::Returned(Box::new(call))).await;
             return step;
         }
-        call.reply.start();
         let until = Instant::now() + self.child.timeout();
-        self.child.start(&call.event);
         let end = loop {
             match self.child.during(self.link.receive(), Some(until)).await {
                 Ok(Message::Frame(Response { outcome, is_ready })) => {
