@@ -63,13 +63,14 @@ sluice_conda_forge() {
     echo "$directory"
 }
 
-# Compiles version $2 of the crate $1, and appends its programs to PATH.
+# Compiles version $2 of the crate $1 without optimization, even if its manifest specifies some, and appends its programs to PATH.
 sluice_cargo_install() {
     local directory
     directory=$(sluice_tool_directory cargo "$@")
     export PATH="$PATH:$directory/bin"
     if [ ! -x "$directory/bin/$1" ]; then
-        CARGO_TARGET_DIR="$directory/build" cargo install --locked --debug --config profile.dev.debug=false --root "$directory" "$1@$2" || return 1
+        CARGO_TARGET_DIR="$directory/build" cargo install --locked --debug --config profile.dev.debug=false \
+            --config 'profile.dev.package."*".opt-level=0' --root "$directory" "$1@$2" || return 1
         rm -rf "$directory/build"
     fi
 }
