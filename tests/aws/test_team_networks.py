@@ -155,7 +155,10 @@ def test_vpc_links_their_health_checks_and_cloud_map_are_limited(gateway, backen
 @pytest.mark.slow
 def test_alarm_webhooks_are_limited(gateway, backend):
     team, name = gateway.team(*DENY_LOOPBACK), unique("alarm")
-    metric = ["--api", team.deploy(proxy(backend.url)), "--metric-name", "Count", "--statistic", "Sum", "--threshold", "1", "--period", "10s"]
+    api_id = team.deploy(proxy(backend.url))
+    # The alarm belongs to the platform until it is assigned.
+    gateway.cli("team", "share", "none", f"api/{api_id}")
+    metric = ["--api", api_id, "--metric-name", "Count", "--statistic", "Sum", "--threshold", "1", "--period", "10s"]
     gateway.cli("alarm", "create", name, *metric)
     team.assign(f"alarm/{name}")
     gateway.cli("alarm", "set", name, "--treat-missing-data", "breaching", "--alarm-action", backend.url, "--signing-secret-file", gateway.secret_file)
