@@ -69,6 +69,7 @@ class CdkProject(Project):
     deploy_flags, unchanged = ("--require-approval=never",), "(no changes)"
     logs, delete = None, ("destroy", "--force")
     assumes_roles = True
+    has_deployed = False
 
     def __init__(self, directory, environment):
         super().__init__(directory, environment)
@@ -76,6 +77,10 @@ class CdkProject(Project):
         settings.write_text(json.dumps(json.loads(settings.read_text()) | {"context": cdk_flags(self.program)}))
 
     def run(self, *arguments, status=0):
+        # The CDK's template linter calls no service, and takes nine tenths of an app's CPU time. It checks each app's first deployment.
+        lints = arguments[0] == "deploy" and not self.has_deployed
+        self.has_deployed |= lints
+        self.environment["CDK_VALIDATION"] = str(lints).lower()
         output = super().run(*arguments, "--no-notices", status=status)
         # If it cannot assume a role, the CDK only warns and uses its own key.
         assert "could not be used to assume" not in output or not self.assumes_roles
