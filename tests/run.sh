@@ -85,7 +85,9 @@ build_and_install() {
 build_other_releases() {
     sluice_released_programs
     [ "$part" != clients ] || return 0
-    cargo build --locked --target-dir "$CARGO_TARGET_DIR/next" -p sluice-control -p sluice-data --bins \
+    # With the build directory and the dependency features of sluice_build, only the crates that depend on the level are compiled.
+    CARGO_BUILD_BUILD_DIR=$CARGO_TARGET_DIR cargo build --locked --target-dir "$CARGO_TARGET_DIR/next" \
+        --workspace --bin sluice-control --bin sluice-data --test tidy \
         --features sluice-control/next-level,sluice-data/next-level
     export SLUICE_NEXT="$CARGO_TARGET_DIR/next/debug"
 }
