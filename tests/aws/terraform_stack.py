@@ -2,6 +2,7 @@
 
 import json
 import os
+import re
 import shutil
 import subprocess
 from pathlib import Path
@@ -10,6 +11,7 @@ import pytest
 
 EXAMPLES = Path(__file__).parents[2] / "deploy/examples"
 OVERRIDES = Path(__file__).parent / "terraform"
+PROVIDER = "registry.terraform.io/hashicorp/aws"
 PROVIDER_VERSIONS = (5, 6)
 
 
@@ -41,6 +43,11 @@ class Stack:
         }
         shutil.copytree(source, directory, ignore=shutil.ignore_patterns(".terraform*", "*.tfstate*", "node_modules"))
         self.run("init", f"-plugin-dir={tofu / 'plugins'}")
+        # Each command would verify the checksum of a provider of up to 1.3 GB again, which doubles its CPU time. An override skips that.
+        (provider,) = (tofu / "plugins" / PROVIDER).glob("*/*")
+        settings = directory / ".terraform/settings.tfrc"
+        settings.write_text(f'provider_installation {{\n  dev_overrides {{ "{PROVIDER}" = "{provider}" }}\n}}\n')
+        self._environment["TF_CLI_CONFIG_FILE"] = str(settings)
 
     def run(self, command, *arguments):
         command = [self._program, *command.split(), "-no-color", *arguments]
@@ -51,6 +58,10 @@ class Stack:
     def apply(self):
         """Applies the stack and returns its outputs."""
         self.run("apply", "-auto-approve")
+        # The provider takes several CPU seconds to validate an example's `endpoints` block, at each of its starts. Later commands
+        # use AWS_ENDPOINT_URL alone.
+        for file in self.directory.glob("*.tf"):
+            file.write_text(re.sub(r"^  endpoints \{[^}]*\}\n", "", file.read_text(), flags=re.MULTILINE))
         return {name: output["value"] for name, output in self._state()["outputs"].items()}
 
     def assert_empty_plan(self):

@@ -39,7 +39,7 @@ def test_terraform_deploys_a_stack(cluster, tmp_path, provider_version):
         stack = {"name": "terraform", "template_body": json.dumps({"Resources": KEY, **SECTIONS}), "parameters": {"Text": text}, "tags": {"text": text}}
         configuration = {
             "terraform": {"required_providers": {"aws": {"source": "registry.terraform.io/hashicorp/aws"}}},
-            "provider": {"aws": {"skip_metadata_api_check": True, "endpoints": dict.fromkeys(["cloudformation", "iam", "sts"], cluster.endpoint)}},
+            "provider": {"aws": {"skip_metadata_api_check": True}},
             "resource": {"aws_cloudformation_stack": {"this": stack | {"timeout_in_minutes": 5, "on_failure": "DO_NOTHING"}}},
             "output": {"text": {"value": "${aws_cloudformation_stack.this.outputs.Text}"}},
         }

@@ -8,10 +8,6 @@ terraform {
   }
 }
 
-variable "endpoint" {
-  type = string
-}
-
 variable "backend" {
   type = string
 }
@@ -23,16 +19,6 @@ variable "updated" {
 
 provider "aws" {
   skip_metadata_api_check = true
-
-  endpoints {
-    acm          = var.endpoint
-    apigateway   = var.endpoint
-    apigatewayv2 = var.endpoint
-    iam          = var.endpoint
-    logs         = var.endpoint
-    sts          = var.endpoint
-    wafv2        = var.endpoint
-  }
 }
 
 locals {

@@ -8,10 +8,6 @@ terraform {
   }
 }
 
-variable "endpoint" {
-  type = string
-}
-
 variable "function" {
   type = string
 }
@@ -22,12 +18,6 @@ variable "tuned" {
 
 provider "aws" {
   skip_metadata_api_check = true
-
-  endpoints {
-    iam    = var.endpoint
-    lambda = var.endpoint
-    sts    = var.endpoint
-  }
 }
 
 resource "aws_lambda_event_source_mapping" "jobs" {

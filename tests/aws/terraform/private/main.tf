@@ -8,10 +8,6 @@ terraform {
   }
 }
 
-variable "endpoint" {
-  type = string
-}
-
 variable "load_balancer" {
   type = string
 }
@@ -22,13 +18,6 @@ variable "listener" {
 
 provider "aws" {
   skip_metadata_api_check = true
-
-  endpoints {
-    apigateway   = var.endpoint
-    apigatewayv2 = var.endpoint
-    iam          = var.endpoint
-    sts          = var.endpoint
-  }
 }
 
 resource "aws_api_gateway_vpc_link" "orders" {

@@ -8,22 +8,12 @@ terraform {
   }
 }
 
-variable "endpoint" {
-  type = string
-}
-
 variable "name" {
   type = string
 }
 
 provider "aws" {
   skip_metadata_api_check = true
-
-  endpoints {
-    iam    = var.endpoint
-    lambda = var.endpoint
-    sts    = var.endpoint
-  }
 }
 
 resource "aws_lambda_function" "app" {

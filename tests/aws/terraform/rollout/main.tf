@@ -5,10 +5,6 @@ terraform {
   }
 }
 
-variable "endpoint" {
-  type = string
-}
-
 variable "text" {
   type = string
 }
@@ -17,10 +13,6 @@ provider "aws" {
   skip_credentials_validation = true
   skip_requesting_account_id  = true
   skip_metadata_api_check     = true
-
-  endpoints {
-    apigateway = var.endpoint
-  }
 }
 
 resource "aws_api_gateway_rest_api" "api" {

@@ -8,10 +8,6 @@ terraform {
   }
 }
 
-variable "endpoint" {
-  type = string
-}
-
 variable "backend" {
   type = string
 }
@@ -23,12 +19,6 @@ variable "full" {
 
 provider "aws" {
   skip_metadata_api_check = true
-
-  endpoints {
-    apigatewayv2 = var.endpoint
-    iam          = var.endpoint
-    sts          = var.endpoint
-  }
 }
 
 locals {
