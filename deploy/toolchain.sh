@@ -11,6 +11,12 @@ export SLUICE_CACHE="${SLUICE_CACHE:-$HOME/.cache/sluice}"
 export CARGO_TARGET_DIR="${CARGO_TARGET_DIR:-$SLUICE_CACHE/target}"
 mkdir -p "$SLUICE_CACHE" "$CARGO_TARGET_DIR"
 
+# Cargo compares only modification times, so it would reuse the crates that another checkout compiled into this directory.
+if [ "$(cat "$CARGO_TARGET_DIR/checkout" 2>/dev/null)" != "$sluice_root" ]; then
+    rm -rf "$CARGO_TARGET_DIR"/*/.fingerprint/sluice-*
+    echo "$sluice_root" >"$CARGO_TARGET_DIR/checkout"
+fi
+
 # bindgen loads libclang at build time.
 sluice_has_libclang() {
     [ -n "$(find /usr/lib -name 'libclang.so*' -o -name 'libclang-[0-9]*.so*' 2>/dev/null | head -n 1)" ]
