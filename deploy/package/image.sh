@@ -38,10 +38,10 @@ for applet in $("$busybox" --list); do
     [ "$applet" = busybox ] || ln -s busybox "$base/usr/bin/$applet"
 done
 
-# The libraries that the programs link, and the parts of the C library that a function's own executable may need.
+# The libraries that the programs link, and the C and C++ libraries that a function's own code may need.
 mapfile -t libraries < <(
     ldd "$prefix"/bin/* "$busybox" | sed -n 's|^\t\(.* => \)\?\(/.*\) (0x.*|\2|p' | sort -u
-    dpkg --listfiles libc6 | grep -E '/lib(dl|m|pthread|resolv|rt|util)\.so\.[0-9]+$'
+    dpkg --listfiles libc6 libgcc-s1 libstdc++6 | grep -E '/lib(dl|gcc_s|m|pthread|resolv|rt|stdc\+\+|util)\.so\.[0-9]+$'
 )
 copy "${libraries[@]}" /etc/os-release
 
