@@ -81,7 +81,8 @@ async function canary(ui) {
 async function breaker(ui) {
   await ui.open(stage);
   await ui.scope.getByRole("definition").getByText("Circuit breaker").waitFor();
-  await ui.scope.getByRole("status").getByText(/circuit breaker.* open/i).waitFor();
+  // The canary and the baseline each have a breaker, and both can be open.
+  await ui.scope.getByRole("status").getByText(/circuit breaker.* open/i).first().waitFor();
   await ui.check("open-breaker");
 }
 
