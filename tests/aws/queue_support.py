@@ -132,7 +132,8 @@ def start_worker(cluster, moto_url, directory, timeout=30, marked=True):
 
 def expect(read, expected, timeout=30):
     def check():
-        assert read() == expected
+        actual = read()
+        assert actual == expected, f"expected {expected!r}, got {actual!r}"
 
     eventually(check, timeout)
 

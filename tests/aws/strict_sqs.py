@@ -33,7 +33,13 @@ def receive_message(self, queue_name, count, wait_seconds_timeout, *arguments, r
         time.sleep(0.1)
 
 
+def is_retained(self, queue_name, message):
+    """Moto's own check counts the queue's messages nine times, so receiving one batch from a backlog of 1,000 takes half a second."""
+    return time.time() < message.sent_timestamp / 1000 + self.get_queue(queue_name).message_retention_period
+
+
 def install():
+    SQSBackend.is_message_valid_based_on_retention_period = is_retained
     SQSBackend.receive_message = receive_message
     for name in ("send_message", "delete_message", "change_message_visibility"):
         setattr(SQSBackend, name, locked(getattr(SQSBackend, name)))
