@@ -244,6 +244,16 @@ def test_interruption_leaves_nothing_behind(tmp_path):
     assert not list((tmp_path / "tmp").iterdir())
 
 
+def test_an_empty_source_is_named_and_gets_a_warning(cluster, tmp_path):
+    with start_cluster(tmp_path / "source.log") as source:
+        variables = {"AWS_ENDPOINT_URL": source.endpoint, "AWS_REGION": "eu-west-1"}
+        command = [SLUICE, "check", "--aws"]
+        checked = subprocess.run(command, capture_output=True, text=True, timeout=300, check=False, env=os.environ | variables)
+        for done, status in ((checked, 1), (run_migration(cluster, env=variables), 0)):
+            assert done.returncode == status and f"reading region eu-west-1 from {source.endpoint}" in done.stderr, done.stderr
+            assert "no API was found" in done.stdout + done.stderr
+
+
 def test_account_and_dry_run_find_what_the_migration_finds(check, cluster, tmp_path):
     with start_cluster(tmp_path / "source.log") as source, aws_proxy(source.endpoint) as proxy:
         assert check({}, "--aws", "--endpoint-url", proxy.url, status=1)["AWS"]["verdict"] == "not-checked"

@@ -64,7 +64,8 @@ impl Check {
         }
         let (values, mut reviews) = (self.parameters.values()?, Vec::new());
         if self.aws {
-            reviews.push(Scratch::run(async |scratch| sources::account(scratch, &self.selection).await).await??);
+            reviews
+                .push(Scratch::run(async |scratch| sources::account(scratch, &self.selection, output).await).await??);
         }
         let sources: Vec<_> = self.files.iter().map(|path| Source::read(path)).collect();
         // Files for `apply` may refer to each other, or be alternatives that conflict.

@@ -42,6 +42,7 @@ use crate::{
     client::session::Session,
     commands::local::scratch::Scratch,
     error::{CliError, Exit},
+    output::Output,
 };
 
 /// The start of a warning about an integration that is copied although it does not compile.
@@ -102,8 +103,7 @@ impl Command {
     pub(crate) async fn run(self, session: &Session) -> Result<Exit, CliError> {
         let Self::Aws(FromAws { selection, dry_run, overwrite }) = self;
         let target = Target::new(session, dry_run);
-        let aws = AwsClient::connect(selection.source.clone(), target.generation().await?).await?;
-        session.output.note(&format!("reading region {} from {}", aws.region, aws.endpoint));
+        let aws = selection.connect(&target, session.output).await?;
         let report = if dry_run {
             Box::pin(Scratch::run(async |scratch| selection.dry_run(&aws, &target, overwrite, scratch).await)).await??
         } else {
@@ -115,6 +115,13 @@ impl Command {
 }
 
 impl Selection {
+    /// Connects to the source and names it, because variables such as `AWS_ENDPOINT_URL` override the profile.
+    async fn connect(&self, target: &Target, output: Output) -> Result<AwsClient, CliError> {
+        let aws = AwsClient::connect(self.source.clone(), target.generation().await?).await?;
+        output.note(&format!("reading region {} from {}", aws.region, aws.endpoint));
+        Ok(aws)
+    }
+
     async fn copy(
         &self,
         aws: &AwsClient,

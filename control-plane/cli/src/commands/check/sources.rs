@@ -19,6 +19,7 @@ use crate::{
     commands::{apis::api::import, apply::apply_files, local::scratch::Scratch, migrate::Selection},
     error::CliError,
     input::files,
+    output::Output,
 };
 
 enum Content {
@@ -149,9 +150,9 @@ fn recognize(path: &Path) -> Result<Content, CliError> {
 }
 
 /// Migrates an account to the temporary node.
-pub(super) async fn account(scratch: &Scratch, selection: &Selection) -> Result<Review, CliError> {
+pub(super) async fn account(scratch: &Scratch, selection: &Selection, output: Output) -> Result<Review, CliError> {
     let mut review = Review { source: "AWS".to_owned(), is_account: true, ..Review::default() };
-    let items = selection.check(scratch).await?.into_items();
+    let items = selection.check(scratch, output).await?.into_items();
     let (functions, others): (Vec<_>, Vec<_>) = items.partition(|item| item.kind == "Function");
     for item in others {
         let id = item.id.split('/').next().filter(|_| item.kind == "Stage" || item.kind.ends_with("Api"));

@@ -191,6 +191,9 @@ impl Report {
         ];
         sections.retain(|section| !section.is_empty());
         let diagnostics: Vec<_> = diagnostics.iter().map(diagnostic_json).collect();
+        if self.items.is_empty() {
+            output.note("warning: no API was found; check --region and --profile");
+        }
         output.either(&json!({"dryRun": dry_run, "items": rows, "diagnostics": diagnostics}), &sections.join("\n\n"));
     }
 }

@@ -3,13 +3,12 @@
 use sluice_proto::model::{Account, Credential, Kind, WafAction, WebAcl, document};
 
 use super::{Selection, aws::AwsClient, migration::Target, report::Report};
-use crate::{client::resource_kind::put, commands::local::scratch::Scratch, error::CliError};
+use crate::{client::resource_kind::put, commands::local::scratch::Scratch, error::CliError, output::Output};
 
 impl Selection {
     /// Returns the report of a migration to a new cluster.
-    pub(crate) async fn check(&self, scratch: &Scratch) -> Result<Report, CliError> {
-        let generation = Target::trial(scratch).generation().await?;
-        self.try_copy(&AwsClient::connect(self.source.clone(), generation).await?, scratch).await
+    pub(crate) async fn check(&self, scratch: &Scratch, output: Output) -> Result<Report, CliError> {
+        self.try_copy(&self.connect(&Target::trial(scratch), output).await?, scratch).await
     }
 
     /// Returns the report of a dry run. The trial finds the problems that only a write reveals.
