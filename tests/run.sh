@@ -41,8 +41,6 @@ touch "$SLUICE_SKIPS"
 rust_workers=$(($(nproc) * 2))
 # Fewer, because each worker's shared clusters use CPU time even while they are idle.
 client_workers=$((($(nproc) * 3 + 1) / 2))
-# The directory of the programs that the client tests run.
-client_programs="$CARGO_TARGET_DIR/debug"
 # The steps that failed.
 failures=()
 
@@ -113,7 +111,7 @@ pytest() {
     [ "$tier" = quick ] || tier_flags=(--timeout 3600)
     (
         cd tests/aws
-        SLUICE_BINARY="$client_programs/sluice" python3 -B -m pytest -q --junit-xml "$run.xml" \
+        SLUICE_BINARY="${TEST_PROGRAMS:-$CARGO_TARGET_DIR/debug}/sluice" python3 -B -m pytest -q --junit-xml "$run.xml" \
             --numprocesses "$client_workers" --dist loadfile --no-loadscope-reorder "${tier_flags[@]}" "${@#tests/aws/}"
     ) || record_failure $? 5
 }
@@ -174,9 +172,9 @@ case "$part $tier" in
         prepare sluice_quick_tools -- --tests
         step "computation" nextest --filterset "not (package(sluice-e2e) | $random_tests)"
         step "fuzzing and simulation" random_runs 10 100 "$(shuf -i 10000-999999999 -n 1)"
-        step "clusters" nextest --filterset "package(sluice-e2e) - $demo_test"
         step "optimized programs" deploy/package/build.sh release
-        client_programs="$CARGO_TARGET_DIR/release"
+        export TEST_PROGRAMS="$CARGO_TARGET_DIR/release"
+        step "clusters" nextest --filterset "package(sluice-e2e) - $demo_test"
         step "client tests" pytest -m "not timed"
         step "client tests that measure time" pytest -m timed --numprocesses 0
         step "demo" nextest --filterset "$demo_test"

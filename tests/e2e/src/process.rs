@@ -4,6 +4,7 @@ use std::{
     fs::File,
     path::PathBuf,
     process::{Child, Command, ExitStatus, Stdio},
+    sync::atomic::{AtomicBool, Ordering},
     time::{Duration, Instant},
 };
 
@@ -15,12 +16,24 @@ use nix::{
 /// How long a stopping process may take before it is killed.
 const STOP_PATIENCE: Duration = Duration::from_secs(30);
 
-/// Returns the path of an executable from the current build.
+static IGNORES_TEST_PROGRAMS: AtomicBool = AtomicBool::new(false);
+
+/// Makes this process ignore `TEST_PROGRAMS`, for a test that needs executables with its own build profile.
+pub fn use_own_profile() {
+    IGNORES_TEST_PROGRAMS.store(true, Ordering::Relaxed);
+}
+
+/// Returns the path of an executable from the current build. The variable `TEST_PROGRAMS` can name the directory of optimized ones.
 ///
 /// # Panics
 /// If it is missing; run `cargo build --workspace --bins` first.
 #[must_use]
 pub fn program(name: &str) -> PathBuf {
+    if let Some(directory) = std::env::var_os("TEST_PROGRAMS")
+        && !IGNORES_TEST_PROGRAMS.load(Ordering::Relaxed)
+    {
+        return PathBuf::from(directory).join(name);
+    }
     let test = std::env::current_exe().expect("a running program has a path");
     let profile = test.ancestors().find(|folder| folder.join(name).is_file());
     let folder = profile.unwrap_or_else(|| panic!("{name} is not built; run `cargo build --workspace --bins` first"));

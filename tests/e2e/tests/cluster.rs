@@ -23,7 +23,8 @@ async fn status_and_nodes_show_three_voters_and_two_data_nodes() {
     assert_eq!(status["members"].as_array().map(Vec::len), Some(3), "{status}");
     let log = std::fs::read_to_string(folder.path().join("dev.log")).unwrap();
     let notes = log.lines().filter(|line| line.contains("not for benchmarks") && line.contains("--release"));
-    assert_eq!(notes.count(), usize::from(cfg!(debug_assertions)), "only an unoptimized build has the note: {log}");
+    let is_unoptimized = cfg!(debug_assertions) && std::env::var_os("TEST_PROGRAMS").is_none();
+    assert_eq!(notes.count(), usize::from(is_unoptimized), "only an unoptimized build has the note: {log}");
     dev.stop();
 }
 

@@ -11,7 +11,7 @@ use sluice_e2e::{
     cluster::Cluster,
     http::get,
     load::{Expected, Load},
-    process::{program, skip},
+    process::{program, skip, use_own_profile},
     wait::eventually,
 };
 
@@ -70,6 +70,7 @@ async fn a_node_may_end_at_every_step_of_its_disk_many_times() {
 }
 
 async fn ends_at(points: &[(&str, Way)], rounds: usize) {
+    use_own_profile();
     let help = std::process::Command::new(program("sluice-control")).args(["--fail-point", "none"]).output().unwrap();
     if !String::from_utf8_lossy(&help.stderr).contains("append-after-sync") {
         return skip("fail_points", "the programs are a release build, which has no fail points");
