@@ -174,7 +174,8 @@ case "$part $tier" in
         step "fuzzing and simulation" random_runs 10 100 "$(shuf -i 10000-999999999 -n 1)"
         step "optimized programs" deploy/package/build.sh release
         export TEST_PROGRAMS="$CARGO_TARGET_DIR/release"
-        step "clusters" nextest --filterset "package(sluice-e2e) - $demo_test"
+        # Optimized nodes mostly wait, and the five longest tests must not occupy every worker.
+        rust_workers=$((rust_workers * 2)) step "clusters" nextest --filterset "package(sluice-e2e) - $demo_test"
         step "client tests" pytest -m "not timed"
         step "client tests that measure time" pytest -m timed --numprocesses 0
         step "demo" nextest --filterset "$demo_test"
