@@ -163,6 +163,11 @@ async fn an_issuer_changes_its_keys_while_its_clients_are_served() {
             }
         }
     });
+    // Each core fetches the keys for itself, and the issuer does not respond while it generates one.
+    eventually("every core has the first key", || async {
+        if answered.load(Ordering::Relaxed) >= 100 { Ok(()) } else { Err(()) }
+    })
+    .await;
     for _ in 0..2 {
         call(issuer, "POST", "/rotate", &[], "".into()).await.unwrap();
         let next = token("orders/read").await.unwrap();
