@@ -2,6 +2,7 @@
 
 import json
 
+from botocore.auth import AUTH_TYPE_MAPS, SigV4Auth
 from harness import error_of
 from secure_cluster import start_control_nodes
 from signing_support import deploy_iam_api, signed_status
@@ -28,7 +29,9 @@ def test_data_nodes_do_not_know_a_management_only_key(tmp_path):
         assert nodes.problems("policy-action-unchecked") == ["policy ci"]
 
 
-def test_the_life_cycle_of_a_management_only_key(tmp_path):
+def test_the_life_cycle_of_a_management_only_key(tmp_path, monkeypatch):
+    # The slow tier installs awscrt, whose signer botocore prefers. It cannot sign with an empty secret.
+    monkeypatch.setitem(AUTH_TYPE_MAPS, "v4", SigV4Auth)
     with start_control_nodes(tmp_path, count=2) as nodes:
         ordinary, key = nodes.create_user("ci"), create_key(nodes, "ci")
         key_id, client = key["accessKeyId"], nodes.client("apigateway", key)
