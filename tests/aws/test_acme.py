@@ -173,6 +173,20 @@ def test_a_failed_first_order_succeeds_after_one_setting_is_corrected(start, tmp
     assert cluster.pebble.created(NEW_ORDER) == 1
 
 
+def test_an_attempt_that_fails_after_the_issuer_was_corrected_is_retried_without_backoff(start):
+    cluster, name = start(1), "api.example.test"
+    with socket.create_server(("127.0.0.1", 0)) as silent:
+        silent.settimeout(30)
+        cluster.cli("account", "set", "--acme-directory", f"https://127.0.0.1:{silent.getsockname()[1]}/dir", "--acme-accept-terms")
+        cluster.create_domain(name, "--wait=false")
+        with silent.accept()[0]:
+            cluster.cli("account", "set", *cluster.pebble.flags())
+            # Once another certificate is issued, the leader has seen the correction.
+            cluster.create_domain("other.example.test")
+    # The first backoff lasts 60 s.
+    cluster.assert_served(name, cluster.issued(name, timeout=30))
+
+
 def test_nothing_is_ordered_without_a_directory_and_consent(cluster):
     def error(*arguments):
         command = [SLUICE, "--control", cluster.ready["admin"][0], *arguments]

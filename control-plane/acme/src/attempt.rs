@@ -28,6 +28,8 @@ pub(crate) struct Attempt {
     pub(crate) certificate: Certificate,
     /// The ACME order that is currently stored with the certificate, if any.
     pub(crate) order: Option<AcmeOrder>,
+    /// The certificate's own issuer, or else the account's when the attempt started.
+    issuer: Option<AcmeIssuer>,
 }
 
 impl Attempt {
@@ -35,12 +37,14 @@ impl Attempt {
     pub(crate) fn load(store: Arc<Store>, id: String) -> Option<Self> {
         let certificate = Certificate::decode(store.raft.view().get(Table::Certificate, &[&id])?.bytes).ok()?;
         let order = certificate.acme_status.clone().and_then(|status| status.order);
-        Some(Self { store, id, settings: certificate.acme.clone()?, certificate, order })
+        let settings = certificate.acme.clone()?;
+        let issuer = current_issuer(&store, &settings);
+        Some(Self { store, id, settings, certificate, order, issuer })
     }
 
-    /// Returns the certificate's own issuer, or else the account's.
+    /// Returns the issuer that this attempt uses.
     pub(crate) fn issuer(&self) -> Result<AcmeIssuer, AcmeError> {
-        self.settings.issuer.clone().or_else(|| default_issuer(&self.store.raft.view())).ok_or(AcmeError::NoIssuer)
+        self.issuer.clone().ok_or(AcmeError::NoIssuer)
     }
 
     /// Sets the certificate's renewal date, unless the certificate or its ACME status has changed since this attempt started.
@@ -106,7 +110,12 @@ impl Attempt {
                 status.order = None;
             }
         })
-        .await
+        .await?;
+        // A change of the account's issuer ends only the backoffs that are already stored. Checking after the commit leaves no gap.
+        if current_issuer(&self.store, &self.settings) == self.issuer {
+            return Ok(());
+        }
+        self.update(|certificate, _| certificate.acme_status.get_or_insert_default().retry_date = Some(now)).await
     }
 
     /// Applies `change` to the current row, which preserves concurrent changes of other fields such as tags.
@@ -131,4 +140,9 @@ impl Attempt {
             }
         }
     }
+}
+
+/// Returns the issuer in `settings`, or else the account's.
+fn current_issuer(store: &Store, settings: &AcmeSettings) -> Option<AcmeIssuer> {
+    settings.issuer.clone().or_else(|| default_issuer(&store.raft.view()))
 }
