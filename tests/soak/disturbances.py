@@ -1,14 +1,15 @@
 """Overloads a data node, slows the leader and restarts a data node. The other clients of the run must not notice."""
 
+import asyncio
 import contextlib
+import email
 import json
 import signal
 import time
 from collections.abc import Callable
-from concurrent.futures import ThreadPoolExecutor
 from typing import Any
 
-from cluster import send
+from cluster import TIMEOUT
 from report import expect
 
 SLOW_TEMPLATE = '#foreach($a in [1..20])#foreach($b in [1..500])#set($c = $a * $b)#end#end{"statusCode": 200}'
@@ -16,6 +17,13 @@ SLOW_TEMPLATE = '#foreach($a in [1..20])#foreach($b in [1..500])#set($c = $a * $
 OVERLOAD_CLIENTS, OVERLOAD_SECONDS = 900, 4
 SLOW_LEADER_SECONDS = 5
 COUNTS = ("requests shed", "slow leaders", "orderly restarts")
+
+
+async def read_status(reader: asyncio.StreamReader) -> int:
+    """Reads a whole response and returns its status."""
+    status_line, _, headers = (await reader.readuntil(b"\r\n\r\n")).partition(b"\r\n")
+    await reader.readexactly(int(email.message_from_bytes(headers)["Content-Length"]))
+    return int(status_line.split()[1])
 
 
 class Disturbances:
@@ -31,18 +39,22 @@ class Disturbances:
         self.all: list[Callable[[], None]] = [self.overload, self.slow_leader, self.restart]
 
     def overload(self) -> None:
+        """Uses one thread. Hundreds of threads that contend for the interpreter's lock can stall the run's backend too."""
         node, end = self.cluster.data[-1], time.monotonic() + OVERLOAD_SECONDS
+        statuses: list[int] = []
 
-        def call(_: int) -> list[int]:
-            statuses = []
-            with contextlib.closing(node.connect("http", tls=False)) as connection:
+        async def call() -> None:
+            reader, writer = await asyncio.open_connection(*node.addresses["http"].split(":"))
+            with contextlib.closing(writer):
                 while time.monotonic() < end:
-                    statuses.append(send(connection, "GET", "/prod/", headers={"Host": self.host}).status)
-                    time.sleep(0.5 * (statuses[-1] == 503))
-            return statuses
+                    writer.write(f"GET /prod/ HTTP/1.1\r\nHost: {self.host}\r\n\r\n".encode())
+                    statuses.append(await asyncio.wait_for(read_status(reader), TIMEOUT))
+                    await asyncio.sleep(0.5 * (statuses[-1] == 503))
 
-        with ThreadPoolExecutor(OVERLOAD_CLIENTS) as pool:
-            statuses = [status for some in pool.map(call, range(OVERLOAD_CLIENTS)) for status in some]
+        async def call_all() -> None:
+            await asyncio.gather(*(call() for _ in range(OVERLOAD_CLIENTS)))
+
+        asyncio.run(call_all())
         expect(set(statuses) <= {200, 503}, f"{node.name}: the statuses in an overload were {set(statuses)}")
         self.report.count("requests shed", statuses.count(503))
 
