@@ -44,7 +44,7 @@ class Disturbances:
         statuses: list[int] = []
 
         async def call() -> None:
-            reader, writer = await asyncio.open_connection(*node.addresses["http"].split(":"))
+            reader, writer = await asyncio.wait_for(asyncio.open_connection(*node.addresses["http"].split(":")), TIMEOUT)
             with contextlib.closing(writer):
                 while time.monotonic() < end:
                     writer.write(f"GET /prod/ HTTP/1.1\r\nHost: {self.host}\r\n\r\n".encode())
