@@ -13,6 +13,7 @@ use std::{
 };
 
 use futures_util::Stream;
+use socket2::SockRef;
 use tokio::{
     net::{TcpListener, TcpStream},
     sync::mpsc,
@@ -24,6 +25,8 @@ use tracing::{debug, warn};
 
 use crate::{Connection, ConnectionPeer, Credentials, Identity, IdentityError, Plaintext, Proof, Trust, tls};
 
+/// The listen backlog. After an election, all data nodes connect at once, and the kernel drops the attempts that exceed it.
+const BACKLOG: i32 = 4_096;
 /// The maximum number of concurrent handshakes per listener. Further clients wait in the kernel's backlog.
 const HANDSHAKES_MAX: usize = 256;
 /// The time that a client has to complete its TLS handshake.
@@ -62,6 +65,8 @@ impl Port {
     pub async fn take(address: &str) -> Result<Self, IdentityError> {
         let failed = |source| IdentityError::Listen { address: address.to_owned(), source };
         let tcp = TcpListener::bind(address).await.map_err(failed)?;
+        // tokio listens with a backlog of 128. A second call replaces it.
+        SockRef::from(&tcp).listen(BACKLOG).map_err(failed)?;
         let address = tcp.local_addr().map_err(failed)?;
         Ok(Self { tcp, address })
     }
@@ -255,4 +260,19 @@ fn proof_of(
         return Err(IdentityError::certificate(WHAT, "it belongs to another cluster"));
     }
     Ok(Proof::Certificate(peer))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[tokio::test]
+    async fn a_thousand_clients_connect_before_any_is_accepted() {
+        let port = Port::take("127.0.0.1:0").await.unwrap();
+        for number in 1..=1_000 {
+            // A closed connection stays in the backlog.
+            let connected = timeout(Duration::from_secs(10), TcpStream::connect(port.local_address())).await;
+            assert!(matches!(connected, Ok(Ok(_))), "client {number}: {connected:?}");
+        }
+    }
 }
