@@ -179,19 +179,30 @@ async fn a_key_in_steady_use_has_credits_for_a_long_outage() {
     assert!((75..=100).contains(&admitted), "{admitted} admitted; the reserve is at most a tenth of the quota");
 }
 
-#[tokio::test(flavor = "multi_thread")]
-async fn a_node_150_ms_from_the_leader_gets_the_whole_burst_and_no_more() {
+/// Checks that a node gets a key's whole burst and no more, if it reaches a distant leader under the names in `hosts`.
+async fn assert_distant_node_gets_the_burst(round_trip: Duration, hosts: &[&str]) {
     let public = free_address();
     let mut lab = Lab::new(Cluster::start(1, &["--advertise-admin", &public.to_string()]).await);
-    let relay = Relay::with_latency(public, address(&lab.cluster.url(0)), Duration::from_millis(150)).await;
+    let relay = Relay::with_latency(public, address(&lab.cluster.url(0)), round_trip).await;
     let keys = ["share", "closed"].map(|mode| lab.key(mode, &[&TEN_REQUESTS[..], &["--on-isolation", mode]].concat()));
-    lab.start(&[Build::This; 2], &format!("http://{}", relay.address)).await;
+    let urls: Vec<_> = hosts.iter().map(|host| format!("http://{host}:{}", relay.address.port())).collect();
+    lab.start(&[Build::This; 2], &urls.join(",")).await;
     for key in keys {
         for request in 0..12 {
             assert_eq!(lab.is_admitted(0, Some(&key)).await, request < 10, "request {request}");
         }
         assert!(!lab.is_admitted(1, Some(&key)).await);
     }
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_node_150_ms_from_the_leader_gets_the_whole_burst_and_no_more() {
+    assert_distant_node_gets_the_burst(Duration::from_millis(150), &["127.0.0.1"]).await;
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_distant_node_that_knows_the_leader_by_two_names_shares_limits() {
+    assert_distant_node_gets_the_burst(Duration::from_millis(300), &["127.0.0.1", "localhost"]).await;
 }
 
 #[tokio::test(flavor = "multi_thread")]

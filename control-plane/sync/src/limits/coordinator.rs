@@ -19,10 +19,10 @@ use tokio::{
 };
 use tracing::{debug, info};
 
-use super::{Event, Outgoing, ResponsePermit, nearly_spent::NearlySpent, term::TermState};
+use super::{Event, Outgoing, QueuedMessage, ResponsePermit, nearly_spent::NearlySpent, term::TermState};
 use crate::source::Source;
 
-/// The interval between checks for data nodes that were removed from the cluster.
+/// The interval between checks for data nodes that were removed from the cluster, and for abandoned streams.
 const RELEASE_EVERY: Duration = Duration::from_secs(1);
 /// The maximum number of data nodes that store the rate limiter's member list for the next leader. One surviving copy is enough, and
 /// sending it to every node would take quadratic traffic.
@@ -66,11 +66,22 @@ pub(super) async fn run<S: Source>(source: S, nearly_spent: Arc<NearlySpent>, mu
     }
 }
 
+/// A further stream of a data node process, which replaces the current one with its first batch.
+///
+/// A node can reach a slow leader under several addresses at once. It uses the stream that responds first, and abandons the others.
+struct PendingStream {
+    out: Outgoing,
+    /// The digest of the nearly spent quotas that the node had when it opened the stream.
+    digest: Option<u64>,
+    wants_nearly_spent: bool,
+}
+
 struct Coordinator<'s, S> {
     source: &'s S,
     number: u64,
     term: TermState,
     streams: HashMap<Node, Outgoing>,
+    pending: HashMap<Node, Vec<PendingStream>>,
     /// The data nodes chosen to store the list of rate limiter members for the next leader. Other nodes get an empty list, so none has a
     /// stale copy.
     list_holders: BTreeSet<Node>,
@@ -91,6 +102,7 @@ impl<'s, S: Source> Coordinator<'s, S> {
             number,
             term,
             streams: HashMap::new(),
+            pending: HashMap::new(),
             list_holders: BTreeSet::new(),
             epoch,
             delay: 0.0,
@@ -125,6 +137,7 @@ impl<'s, S: Source> Coordinator<'s, S> {
                 _ = releases.tick() => {
                     let view = self.source.view();
                     self.term.release(|node_id| view.is_removed(node_id));
+                    self.drop_abandoned_streams();
                 }
             }
         }
@@ -147,17 +160,30 @@ impl<'s, S: Source> Coordinator<'s, S> {
                 let _ = held.send(limits.into_iter().map(|limit| self.term.allocations(now, limit)).collect());
             }
             Event::Batch { stream, .. } if stream.strong_count() == 0 => {}
-            Event::Batch { node, batch, response, permit, .. } => match self.term.handle_batch(now, node, batch) {
-                Some(words) => self.send(now, node, Words { words, ..response }, Some(permit)),
-                None => drop(self.streams.remove(&node)),
-            },
+            Event::Batch { node, stream, batch, mut response, permit } => {
+                if let Some(pending) = self.take_pending(node, &stream) {
+                    self.term.resume(now, node);
+                    self.streams.insert(node, pending.out);
+                    self.digests.extend(pending.wants_nearly_spent.then_some((node, pending.digest)));
+                    response.members = self.offer_members(node);
+                }
+                match self.term.handle_batch(now, node, batch) {
+                    Some(words) => self.send(now, node, Words { words, ..response }, Some(permit)),
+                    None => drop(self.streams.remove(&node)),
+                }
+            }
         }
     }
 
     /// Registers a data node's rate limiting stream, and returns the session number assigned to the node.
     fn join(&mut self, now: f64, node_id: String, hello: Hello, out: Outgoing) -> Option<Node> {
         debug!(node_id, "data node connected to the limit coordinator");
-        let digest = hello.wants_nearly_spent.then_some(hello.nearly_spent_digest);
+        let (wants_nearly_spent, digest) = (hello.wants_nearly_spent, hello.nearly_spent_digest);
+        if let Some(node) = self.term.session(&node_id, &hello.incarnation) {
+            self.welcome(&out, Vec::new());
+            self.pending.entry(node).or_default().push(PendingStream { out, digest, wants_nearly_spent });
+            return Some(node);
+        }
         let Some(node) = self.term.join(now, node_id, hello) else {
             // Each start of a data node uses one number. All nodes reconnect and report their tokens, as after an election.
             info!("restarting the limit coordinator, because it has used all its session numbers");
@@ -165,16 +191,39 @@ impl<'s, S: Source> Coordinator<'s, S> {
             *self = Self { nearly_spent, ..Self::new(self.source, (self.number, self.number), self.epoch) };
             return None;
         };
-        if self.list_holders.len() < LIST_HOLDERS_MAX {
-            self.list_holders.insert(node);
-        }
-        let members = if self.list_holders.contains(&node) { self.term.members() } else { Vec::new() };
+        let members = self.offer_members(node);
+        self.welcome(&out, members);
+        self.streams.insert(node, out);
+        self.digests.extend(wants_nearly_spent.then_some((node, digest)));
+        Some(node)
+    }
+
+    fn welcome(&self, out: &Outgoing, members: Vec<String>) {
         let welcome = from_coordinator::Kind::Welcome(Welcome { term: self.number, members });
         // A closed stream is noticed with the next message.
         let _ = out.try_send((Ok(FromCoordinator { kind: Some(welcome) }), None));
-        self.streams.insert(node, out);
-        self.digests.extend(digest.map(|digest| (node, digest)));
-        Some(node)
+    }
+
+    /// Returns `stream` if it is pending, and then closes the node's other pending streams.
+    fn take_pending(&mut self, node: Node, stream: &mpsc::WeakSender<QueuedMessage>) -> Option<PendingStream> {
+        let (streams, out) = (self.pending.get(&node)?, stream.upgrade()?);
+        let index = streams.iter().position(|pending| pending.out.same_channel(&out))?;
+        Some(self.pending.remove(&node)?.swap_remove(index))
+    }
+
+    fn drop_abandoned_streams(&mut self) {
+        self.pending.retain(|node, streams| {
+            streams.retain(|pending| !pending.out.is_closed());
+            self.term.has(*node) && !streams.is_empty()
+        });
+    }
+
+    /// Makes a node a holder of the member list if more are needed. Returns the list for a holder, and otherwise an empty one.
+    fn offer_members(&mut self, node: Node) -> Vec<String> {
+        if self.list_holders.len() < LIST_HOLDERS_MAX {
+            self.list_holders.insert(node);
+        }
+        if self.list_holders.contains(&node) { self.term.members() } else { Vec::new() }
     }
 
     /// Sends the rate limiter's member list to the data nodes chosen to store it for the next leader. Chosen nodes that have disconnected
@@ -226,11 +275,11 @@ impl<'s, S: Source> Coordinator<'s, S> {
 
 #[cfg(test)]
 mod tests {
+    use sluice_proto::limit::Batch;
+    use tokio::sync::Semaphore;
+
     use super::*;
-    use crate::{
-        limits::QueuedMessage,
-        testing::{Cluster, Node as ControlNode, quick},
-    };
+    use crate::testing::{Cluster, Node as ControlNode, quick};
 
     type Stream = mpsc::Receiver<QueuedMessage>;
 
@@ -263,6 +312,37 @@ mod tests {
         streams.push(join(&mut coordinator, 100, 0).unwrap());
         coordinator.tick();
         assert_eq!(lists(&mut streams), [101; LIST_HOLDERS_MAX]);
+    }
+
+    #[tokio::test]
+    async fn a_node_can_use_any_of_the_streams_that_it_opened_at_once() {
+        let cluster = Cluster::start(1, quick());
+        for used in 0..3 {
+            let mut coordinator = Coordinator::new(&cluster.nodes[0], (0, 1), Instant::now());
+            let open = |_| {
+                let (out, incoming) = mpsc::channel(8);
+                (out.downgrade(), coordinator.join(0.0, "a".to_owned(), Hello::default(), out).unwrap(), incoming)
+            };
+            let (stream, node, mut incoming) = (0..3).map(open).collect::<Vec<_>>().swap_remove(used);
+            let heartbeat = || {
+                let permit = Arc::new(Semaphore::new(1)).try_acquire_owned().unwrap();
+                let (stream, batch, response) = (stream.clone(), Batch::default(), Words::default());
+                Event::Batch { node, stream, batch, response, permit }
+            };
+            coordinator.handle(heartbeat());
+            // An attempt can also arrive after the node has abandoned it.
+            coordinator.join(0.0, "a".to_owned(), Hello::default(), mpsc::channel(8).0);
+            coordinator.handle(heartbeat());
+            coordinator.drop_abandoned_streams();
+
+            assert_eq!(
+                (incoming.is_closed(), incoming.len()),
+                (false, 3),
+                "stream {used}: a welcome and two responses"
+            );
+            assert_eq!(lists(std::slice::from_mut(&mut incoming)), [1], "stream {used}");
+            assert!(coordinator.pending.is_empty());
+        }
     }
 
     #[tokio::test]

@@ -84,6 +84,17 @@ impl TermState {
         Some(node)
     }
 
+    /// Returns the session of a data node process that has already connected in this term.
+    pub(super) fn session(&self, node_id: &str, incarnation: &str) -> Option<Node> {
+        let process = self.processes.get(node_id)?;
+        (process.incarnation.as_deref() == Some(incarnation) && self.has(process.node)).then_some(process.node)
+    }
+
+    /// Records that a node has moved to another stream, so that earlier messages to it may have been lost.
+    pub(super) fn resume(&mut self, now: f64, node: Node) {
+        self.sessions.rejoined(now, node);
+    }
+
     /// Stops waiting for data nodes outside `members` to report their rate limit tokens. `members` lists the only nodes that could have
     /// received tokens from the previous leader.
     fn retain_previous_members(&mut self, members: &[String]) {
