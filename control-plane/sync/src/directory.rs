@@ -10,7 +10,11 @@
 
 mod node_list;
 
-use std::{fmt, sync::Arc, time::Instant};
+use std::{
+    fmt,
+    sync::Arc,
+    time::{Duration, Instant},
+};
 
 use sluice_identity::{ConnectionPeer, Host, Peer, is_loopback};
 use sluice_proto::peer::{DataNode, RegisterReply, RegisterRequest, Registered};
@@ -23,6 +27,11 @@ use crate::{leader_state::LeaderState, liveness::LivenessTracker, source::Source
 
 /// The maximum length of an edge location's name. Data nodes enforce the same limit.
 const LOCATION_CHARS_MAX: usize = 63;
+/// The most nodes in a list that is rebuilt for every change.
+const SMALL_LIST_MAX: usize = 100;
+/// The least time between two versions of a longer list. Each version copies all nodes, and an overloaded leader sees hundreds of changes
+/// per second as nodes expire and return.
+const REBUILD_INTERVAL_MIN: Duration = Duration::from_millis(250);
 
 /// Maintains the directory of data nodes while this node is the leader. Clones share the state.
 #[derive(Clone)]
@@ -114,8 +123,9 @@ impl NodeAddress {
 struct Listing {
     attendance: LivenessTracker<NodeAddress>,
     list: Arc<NodeList>,
-    /// Whether registrations have changed, so that the cached node list must be rebuilt for the next response.
+    /// Whether registrations have changed, so that the cached node list must be rebuilt.
     is_outdated: bool,
+    rebuilt: Instant,
 }
 
 /// The data needed to respond to a node's registration. It is encoded later, so that the node list is not copied under the lock.
@@ -143,11 +153,11 @@ impl Reply {
 
 impl Listing {
     fn begin(now: Instant) -> Self {
-        Self { attendance: LivenessTracker::begin(now), list: Arc::default(), is_outdated: true }
+        Self { attendance: LivenessTracker::begin(now), list: Arc::default(), is_outdated: true, rebuilt: now }
     }
 
     /// Registers a data node's address, or unregisters the node if `place` is `None`. Returns no response while a new leader is still
-    /// waiting for nodes to register.
+    /// waiting for nodes to register, or the node for the next version of the list.
     fn record(&mut self, now: Instant, node_id: &str, place: Option<NodeAddress>) -> Option<Reply> {
         let location = place.as_ref().map(|place| place.edge_location.clone()).unwrap_or_default();
         self.is_outdated |= match place {
@@ -157,8 +167,13 @@ impl Listing {
         if self.attendance.is_warming_up(now) {
             return None;
         }
-        if std::mem::take(&mut self.is_outdated) {
-            self.list = Arc::new(self.list.successor(self.reachable()));
+        if self.is_outdated {
+            if self.list.nodes.len() <= SMALL_LIST_MAX || now >= self.rebuilt + REBUILD_INTERVAL_MIN {
+                self.list = Arc::new(self.list.successor(self.reachable()));
+                (self.is_outdated, self.rebuilt) = (false, now);
+            } else if self.list.nodes.binary_search_by_key(&node_id, |node| &node.node_id).is_err() {
+                return None;
+            }
         }
         let listed = self.attendance.present_for(now, node_id);
         let listed_ms = listed.map(|listed| u64::try_from(listed.as_millis()).unwrap_or(u64::MAX));
@@ -173,7 +188,7 @@ impl Listing {
         Some(self.record(now, node_id, Some(address))?.list.digest)
     }
 
-    /// Returns the nodes that all others can reach. Loopback addresses are included only if all nodes run on this machine.
+    /// Returns the nodes that all others can reach, by ID. Loopback addresses are included only if all nodes run on this machine.
     fn reachable(&self) -> Vec<DataNode> {
         let one_machine = self.attendance.nodes().all(|(_, place)| place.is_here);
         let reached = self.attendance.nodes().filter(|(_, place)| one_machine || !place.is_loopback);
@@ -189,8 +204,6 @@ impl Listing {
 
 #[cfg(test)]
 mod tests {
-    use std::time::Duration;
-
     use super::*;
     use crate::liveness::{SILENCE_MAX, WARM_UP};
 
@@ -214,6 +227,19 @@ mod tests {
         assert!(listing.list.nodes.is_empty());
         let lists: Vec<_> = nodes.into_iter().map(|(id, place)| listing.record(now, id, place).unwrap().list).collect();
         assert!(lists.iter().all(|list| Arc::ptr_eq(list, &lists[0]) && list.nodes.len() == ids.len()));
+    }
+
+    #[test]
+    fn changes_to_a_long_list_are_combined_and_no_node_receives_a_list_without_itself() {
+        let place = || here("127.0.0.1:1");
+        let ids: Vec<String> = (0..1_000).map(|number| number.to_string()).collect();
+        let (known, joining) = ids.split_at(500);
+        let (mut listing, now) = settled(&known.iter().map(|id| (&**id, place())).collect::<Vec<_>>());
+        let digest = listing.keep_alive(now, "0").unwrap();
+        assert!(joining.iter().all(|id| listing.record(now, id, place()).is_none()));
+        assert!(known.iter().all(|id| listing.keep_alive(now, id) == Some(digest)));
+        let later = listing.record(now + REBUILD_INTERVAL_MIN, "0", place()).unwrap();
+        assert_eq!(later.encode(Some(digest), true).changes.len(), joining.len());
     }
 
     #[test]
