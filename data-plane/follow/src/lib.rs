@@ -33,6 +33,7 @@ mod fail_point;
 mod follower;
 mod holding;
 mod last_good;
+mod leader_call;
 mod limits;
 mod meters;
 mod outage;
@@ -52,6 +53,7 @@ pub use control_nodes::ControlNodes;
 pub use drain::{DrainState, NodeCommand};
 pub use error::FollowError;
 pub use follower::{FollowStatus, Follower};
+pub use leader_call::call_leader;
 pub use limits::{
     BUCKETS_MAX, BucketRegistry, CoreBuckets, Keepalive, Keepalives, QuotaDecision, RateDecision, TokenWaiter,
 };

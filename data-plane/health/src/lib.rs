@@ -21,7 +21,7 @@ use std::{
     time::{Duration, Instant},
 };
 
-use sluice_follow::Keepalive;
+use sluice_follow::{Keepalive, call_leader};
 use sluice_identity::Channel;
 use sluice_integrate::{Prober, UnhealthyTargets};
 use sluice_proto::health::{ReportRequest, TargetHealth, Told};
@@ -29,7 +29,7 @@ use sluice_rpc::health::health_client::HealthClient;
 use sluice_telemetry::{Gauge, Metrics, metric};
 use tokio::{
     sync::{mpsc, watch},
-    time::{MissedTickBehavior, interval, sleep, timeout},
+    time::{MissedTickBehavior, interval, sleep},
 };
 use tokio_util::sync::CancellationToken;
 
@@ -43,8 +43,6 @@ const IDLE_HEADER: &str = "x-sluice-health-idle";
 const IDLE_REPORT_EVERY: Duration = Duration::from_secs(3);
 /// The delay before reporting a health change, so that related failures share one report.
 const NEWS_AFTER: Duration = Duration::from_millis(50);
-/// The timeout for a report to the leader.
-const ANSWER_MAX: Duration = Duration::from_secs(1);
 /// Capacity of the probe result queue. When it is full, targets wait before probing again.
 const NEWS_MAX: usize = 64;
 
@@ -123,9 +121,9 @@ impl Health {
     /// Sends the probe results to the leader and returns its response, and whether that has [`IDLE_HEADER`]. Returns `None` on any
     /// failure, including a leader too old to have this RPC.
     async fn report(&self) -> Option<(Told, bool)> {
-        let leader = self.leader.borrow().clone()?;
         let request = ReportRequest { targets: self.probing.report(), discovered: self.probing.discovered() };
-        let reply = timeout(ANSWER_MAX, HealthClient::new(leader).report(request)).await.ok()?.ok()?;
+        let call = |leader| async { HealthClient::new(leader).report(request).await };
+        let reply = call_leader(&self.leader, call).await?.ok()?;
         let is_idle = reply.metadata().contains_key(IDLE_HEADER);
         Some((reply.into_inner().told?, is_idle))
     }

@@ -8,7 +8,7 @@ use std::{
 
 use arc_swap::ArcSwap;
 use sluice_cache::{Cache, Key};
-use sluice_follow::Keepalive;
+use sluice_follow::{Keepalive, call_leader};
 use sluice_http_client::cluster_ports::{self, AddressSource};
 use sluice_identity::{Channel, Dialer, NodeRole, Purpose};
 use sluice_proto::peer::{DataNode, RegisterRequest, Registered};
@@ -16,7 +16,7 @@ use sluice_rpc::peer::directory_client::DirectoryClient;
 use sluice_telemetry::Gauge;
 use tokio::{
     sync::watch,
-    time::{MissedTickBehavior, interval, timeout},
+    time::{MissedTickBehavior, interval, sleep, timeout},
 };
 use tokio_util::sync::CancellationToken;
 use tracing::{info, warn};
@@ -25,8 +25,10 @@ use crate::{connections::ConnectionRouter, members::Members};
 
 /// The interval between registration calls to the leader.
 const REGISTER_EVERY: Duration = Duration::from_secs(1);
-/// The timeout of a registration call.
-const ANSWER_MAX: Duration = Duration::from_secs(1);
+/// How long a stopping node waits for the call in flight, and then for its deregistration.
+const SHUTDOWN_TIMEOUT: Duration = Duration::from_secs(1);
+/// The most of a call's duration for which the node assumes that it stayed listed. The leader expires a node after 4 s.
+const CALL_ALLOWANCE: Duration = Duration::from_secs(1);
 
 /// The task that registers this node with the leader and applies directory updates.
 pub(crate) struct Registration {
@@ -55,15 +57,24 @@ impl Registration {
     pub(crate) async fn run(mut self, stop: CancellationToken) {
         let mut ticks = interval(REGISTER_EVERY);
         ticks.set_missed_tick_behavior(MissedTickBehavior::Delay);
-        // A call in flight runs to its end. If it were cancelled, the leader could process it after the deregistration.
         while stop.run_until_cancelled(ticks.tick()).await.is_some() {
             let asked = Instant::now();
-            if let Some(registered) = self.register(&self.address).await {
+            // If the call were cancelled at once, the leader could process it after the deregistration.
+            let shutdown = async {
+                stop.cancelled().await;
+                sleep(SHUTDOWN_TIMEOUT).await;
+            };
+            let response = tokio::select! {
+                response = self.register(&self.address) => response,
+                () = shutdown => break,
+            };
+            if let Some(registered) = response {
                 self.hear(registered, asked);
                 stop.run_until_cancelled(self.keep_alive()).await;
             }
         }
-        self.register("").await;
+        // If the call fails, the registration expires.
+        let _ = timeout(SHUTDOWN_TIMEOUT, self.register("")).await;
     }
 
     /// Sends keepalives until one is not confirmed.
@@ -78,28 +89,29 @@ impl Registration {
             }
         }
         // `hear` compares the time since `heard` with the leader's clock, so it must not be long enough for drift to matter. Only a later
-        // call can list this node again, and the leader handles that call at most its timeout after it was sent.
-        *heard = Instant::now().checked_sub(ANSWER_MAX).map_or(*heard, |time| time.max(*heard));
+        // call can list this node again, and `hear` subtracts at most the allowance for that call.
+        *heard = Instant::now().checked_sub(CALL_ALLOWANCE).map_or(*heard, |time| time.max(*heard));
     }
 
     /// Registers `address`, or deregisters if it is empty. Returns `None` if the leader is unavailable, not ready, or too old for this RPC.
     async fn register(&self, address: &str) -> Option<Registered> {
-        let leader = self.leader.borrow().clone()?;
         let (address, known) = (address.to_owned(), self.known.map(|(digest, _)| digest));
         let request = RegisterRequest { known, accepts_changes: true, ..RegisterRequest::default() };
         let request = match self.edge_location.clone() {
             Some(edge_location) => RegisterRequest { edge_location, edge_address: address, ..request },
             None => RegisterRequest { address, ..request },
         };
-        let reply = timeout(ANSWER_MAX, DirectoryClient::new(leader).register(request)).await.ok()?;
-        reply.ok()?.into_inner().registered
+        let call = |leader| async { DirectoryClient::new(leader).register(request).await };
+        call_leader(&self.leader, call).await?.ok()?.into_inner().registered
     }
 
     /// Updates the list of peers from the leader's registration response. `asked` is when the request was sent.
     fn hear(&mut self, registered: Registered, asked: Instant) {
         let Registered { digest, listed_ms, .. } = registered;
-        let before = self.known.replace((digest, Instant::now()));
-        let unheard = before.map(|(_, heard)| asked.saturating_duration_since(heard).as_millis());
+        // The node can expire during a slow call, before or after the leader handles it.
+        let allowance = asked.elapsed().min(CALL_ALLOWANCE);
+        let before = self.known.replace((digest, asked + allowance));
+        let unheard = before.map(|(_, heard)| heard.elapsed().saturating_sub(allowance).as_millis());
         if listed_ms.is_some_and(|listed| unheard.is_none_or(|unheard| u128::from(listed) < unheard)) {
             // This node was unlisted for a while, so other nodes may have fetched newer responses.
             self.own.retain(|_| false);

@@ -309,6 +309,22 @@ async fn without_its_owner_a_key_is_kept_where_it_is_asked() {
 }
 
 #[tokio::test]
+async fn a_node_waits_for_a_slow_leader_and_clears_its_cache_if_it_expired_meanwhile() {
+    let leader = Leader::default();
+    let nodes = start_under(leader.clone(), &["a"]).await;
+    know(&nodes, 1).await;
+    leader.0.lock().unwrap().delay = Duration::from_secs(2);
+    // The second slow call follows the first one's response at once.
+    let since = leader.0.lock().unwrap().nodes["a"].1;
+    leader.wait_until(|listing| listing.pending > 0 && since.elapsed() > Duration::from_secs(4)).await;
+    nodes[0].renew("old").await;
+    assert!(nodes[0].gives_out_other_than("new").await);
+    leader.0.lock().unwrap().nodes.clear();
+    forget_other_than(&nodes, "new").await;
+    assert!(leader.0.lock().unwrap().pending <= 1);
+}
+
+#[tokio::test]
 async fn a_registration_in_flight_does_not_undo_the_deregistration() {
     let leader = Leader::default();
     leader.0.lock().unwrap().delay = Duration::from_millis(200);

@@ -343,6 +343,10 @@ impl Fleet {
         self.deploy().await?;
         print("leader killed: until all have acknowledged a change", milliseconds(killed), "ms");
         print("leader killed: requests throttled meanwhile", self.throttled_percent(), "%");
+        // The new leader sends no list for its first seconds, so the nodes still have the previous one.
+        sleep(WARM_UP).await;
+        self.converge().await;
+        print("leader killed: until all have the complete peer list, at most", milliseconds(killed), "ms");
         Ok(())
     }
 

@@ -18,7 +18,9 @@ use std::{
 
 use anyhow::{Context as _, Result};
 use sluice_compile::{KeyId, KeyUsage, Throttle, ThrottleId};
-use sluice_follow::{ControlNodes, CoreBuckets, FollowSettings, Follower, Keepalive, QuotaDecision, RateDecision};
+use sluice_follow::{
+    ControlNodes, CoreBuckets, FollowSettings, Follower, Keepalive, QuotaDecision, RateDecision, call_leader,
+};
 use sluice_identity::{Channel, Dialer, Identity, Join, NodeRole, Plaintext, join};
 use sluice_proto::{
     health,
@@ -176,10 +178,10 @@ async fn register(
     let (mut ticks, mut known, mut ids) = (every(SECOND), None, HashSet::new());
     loop {
         ticks.tick().await;
-        let Some(channel) = leader.borrow().clone() else { continue };
         let request =
             RegisterRequest { address: address.clone(), known, accepts_changes: true, ..RegisterRequest::default() };
-        let Ok(Ok(reply)) = timeout(SECOND, DirectoryClient::new(channel).register(request)).await else { continue };
+        let call = |channel| async { DirectoryClient::new(channel).register(request).await };
+        let Some(Ok(reply)) = call_leader(&leader, call).await else { continue };
         let Some(list) = reply.into_inner().registered else { continue };
         let digest = list.digest;
         if known.replace(digest) != Some(digest) {
@@ -203,9 +205,8 @@ async fn report_health(leader: watch::Receiver<Option<Channel>>, keepalive: Keep
     let mut ticks = every(SECOND);
     loop {
         ticks.tick().await;
-        let Some(channel) = leader.borrow().clone() else { continue };
-        let reply = timeout(SECOND, HealthClient::new(channel).report(health::ReportRequest::default())).await;
-        let Ok(Ok(reply)) = reply else { continue };
+        let call = |channel| async { HealthClient::new(channel).report(health::ReportRequest::default()).await };
+        let Some(Ok(reply)) = call_leader(&leader, call).await else { continue };
         // The header and the interval are those of `sluice-health`.
         if reply.metadata().contains_key("x-sluice-health-idle") {
             ticks.reset_after(3 * SECOND);

@@ -22,13 +22,11 @@ use super::{
     tracker::{UsageBatch, UsageTracker, batch_len},
     unsettled::UnsettledFile,
 };
-use crate::limits::buckets::registry::BucketEntry;
+use crate::{leader_call::call_leader, limits::buckets::registry::BucketEntry};
 
 /// How often API key usage is sent to the leader, or saved to disk if there is none. For plans without a quota, a crash loses about one
 /// interval of usage. Large fleets send less often ([`UsageTracker::report_interval`]).
 const REPORT_INTERVAL: Duration = Duration::from_secs(1);
-/// The timeout for the leader to commit a batch and respond.
-const RESPONSE_TIMEOUT: Duration = Duration::from_millis(2_500);
 /// How often requests that wait for quota credits are re-evaluated while the leader is not responding.
 const WAITER_CHECK_INTERVAL: Duration = Duration::from_millis(400);
 /// The first and the longest delay before a batch is sent to the same leader again.
@@ -268,18 +266,12 @@ impl SettleClient {
     async fn settle(&mut self, sequence: &BatchSequence, usages: &[Usage]) -> Result<Settled, Status> {
         let mut backoff = Backoff::new(BACKOFF_FIRST, BACKOFF_MAX);
         loop {
-            let leader = self.leader.borrow_and_update().clone();
-            if let Some(leader) = leader {
-                let mut leader_changes = self.leader.clone();
-                // All branches are cancel-safe: the same batch may reach one leader after the other.
-                let settled = tokio::select! {
-                    settled = send_once(leader, sequence.batch(usages, 0)) => settled?,
-                    Ok(()) = leader_changes.changed() => None,
-                };
-                if let Some(settled) = settled {
-                    self.settled.increment(1);
-                    return Ok(settled);
-                }
+            self.leader.mark_unchanged();
+            // The same batch may reach one leader after the other.
+            let response = call_leader(&self.leader, |leader| send_once(leader, sequence.batch(usages, 0))).await;
+            if let Some(settled) = response.transpose()?.flatten() {
+                self.settled.increment(1);
+                return Ok(settled);
             }
             // Retry at once if the leader changes. During shutdown the channel is closed, so sleep instead.
             match timeout(backoff.next_delay(), self.leader.changed()).await {
@@ -293,10 +285,10 @@ impl SettleClient {
 
 /// Sends a batch once. Returns `None` if it should be retried, and an error if it is rejected permanently.
 async fn send_once(leader: Channel, batch: SettleRequest) -> Result<Option<Settled>, Status> {
-    match timeout(RESPONSE_TIMEOUT, CoordinatorClient::new(leader).settle(batch)).await {
-        Ok(Ok(reply)) => Ok(reply.into_inner().settled),
-        Ok(Err(status)) if status.code() == Code::FailedPrecondition => Err(status),
-        _ => Ok(None),
+    match CoordinatorClient::new(leader).settle(batch).await {
+        Ok(reply) => Ok(reply.into_inner().settled),
+        Err(status) if status.code() == Code::FailedPrecondition => Err(status),
+        Err(_) => Ok(None),
     }
 }
 
