@@ -179,7 +179,7 @@ impl<'s, S: Source> Coordinator<'s, S> {
     fn join(&mut self, now: f64, node_id: String, hello: Hello, out: Outgoing) -> Option<Node> {
         debug!(node_id, "data node connected to the limit coordinator");
         let (wants_nearly_spent, digest) = (hello.wants_nearly_spent, hello.nearly_spent_digest);
-        if let Some(node) = self.term.session(&node_id, &hello.incarnation) {
+        if let Some(node) = self.term.renew(now, &node_id, &hello.incarnation) {
             self.welcome(&out, Vec::new());
             self.pending.entry(node).or_default().push(PendingStream { out, digest, wants_nearly_spent });
             return Some(node);
@@ -204,11 +204,11 @@ impl<'s, S: Source> Coordinator<'s, S> {
         let _ = out.try_send((Ok(FromCoordinator { kind: Some(welcome) }), None));
     }
 
-    /// Returns `stream` if it is pending, and then closes the node's other pending streams.
+    /// Returns `stream` if it is pending, and then closes the node's older pending streams.
     fn take_pending(&mut self, node: Node, stream: &mpsc::WeakSender<QueuedMessage>) -> Option<PendingStream> {
-        let (streams, out) = (self.pending.get(&node)?, stream.upgrade()?);
+        let (streams, out) = (self.pending.get_mut(&node)?, stream.upgrade()?);
         let index = streams.iter().position(|pending| pending.out.same_channel(&out))?;
-        Some(self.pending.remove(&node)?.swap_remove(index))
+        streams.drain(..=index).next_back()
     }
 
     fn drop_abandoned_streams(&mut self) {
@@ -343,6 +343,20 @@ mod tests {
             assert_eq!(lists(std::slice::from_mut(&mut incoming)), [1], "stream {used}");
             assert!(coordinator.pending.is_empty());
         }
+    }
+
+    #[tokio::test]
+    async fn a_new_stream_survives_the_old_session_timeout_and_a_late_batch_on_an_older_stream() {
+        let cluster = Cluster::start(1, quick());
+        let mut coordinator = Coordinator::new(&cluster.nodes[0], (0, 1), Instant::now());
+        let [_first, (older, node, _incoming), (_, _, newest)] = [0.0, 34.0, 34.0].map(|now| {
+            let (out, incoming) = mpsc::channel(8);
+            (out.downgrade(), coordinator.join(now, "a".to_owned(), Hello::default(), out).unwrap(), incoming)
+        });
+        assert!(coordinator.take_pending(node, &older).is_some());
+        coordinator.term.tick(40.0);
+        coordinator.drop_abandoned_streams();
+        assert!(!newest.is_closed());
     }
 
     #[tokio::test]

@@ -84,10 +84,12 @@ impl TermState {
         Some(node)
     }
 
-    /// Returns the session of a data node process that has already connected in this term.
-    pub(super) fn session(&self, node_id: &str, incarnation: &str) -> Option<Node> {
-        let process = self.processes.get(node_id)?;
-        (process.incarnation.as_deref() == Some(incarnation) && self.has(process.node)).then_some(process.node)
+    /// Renews and returns the session of a data node process that has already connected in this term.
+    pub(super) fn renew(&mut self, now: f64, node_id: &str, incarnation: &str) -> Option<Node> {
+        let node =
+            self.processes.get(node_id).filter(|process| process.incarnation.as_deref() == Some(incarnation))?.node;
+        self.sessions.heard(now, node);
+        self.has(node).then_some(node)
     }
 
     /// Records that a node has moved to another stream, so that earlier messages to it may have been lost.
