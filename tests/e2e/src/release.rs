@@ -41,8 +41,10 @@ impl Release {
     pub const V0_2: Self = Self { version: "0.2.0", level: 2 };
     /// Release 0.3.0.
     pub const V0_3: Self = Self { version: "0.3.0", level: 3 };
+    /// Release 0.4.0.
+    pub const V0_4: Self = Self { version: "0.4.0", level: 4 };
     /// Every release, oldest first.
-    pub const ALL: &[Self] = &[Self::V0_1, Self::V0_2, Self::V0_3];
+    pub const ALL: &[Self] = &[Self::V0_1, Self::V0_2, Self::V0_3, Self::V0_4];
 
     /// Returns the path of a file in the release's fixture directory.
     #[must_use]

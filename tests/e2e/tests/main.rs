@@ -73,6 +73,7 @@ mod recovery;
 mod reflection;
 mod released_data;
 mod released_interfaces;
+mod released_level_4;
 mod released_upgrade;
 mod reporting;
 mod restored_usage;

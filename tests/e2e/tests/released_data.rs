@@ -29,7 +29,7 @@ async fn get_team_api(lab: &ReleaseLab, node: &DataNode, api: &str, path: &str) 
 }
 
 /// Retries on throttling, which occurs until the node gets its share of the account's rate limit.
-async fn send_until_admitted(
+pub(crate) async fn send_until_admitted(
     node: &DataNode,
     method: &str,
     path: &str,
@@ -146,7 +146,7 @@ fn assert_has_all_objects(lab: &ReleaseLab) {
 }
 
 /// Repeats the `count` commands whose output the release recorded in `directory`, and compares the results.
-fn assert_same_output(lab: &ReleaseLab, directory: &str, count: usize) {
+pub(crate) fn assert_same_output(lab: &ReleaseLab, directory: &str, count: usize) {
     let files = files_in(lab, directory);
     assert_eq!(files.len(), count);
     for file in files {
@@ -241,7 +241,7 @@ fn assert_earlier_export_applies(lab: &ReleaseLab) {
 }
 
 fn assert_has_usage_and_audit_trail(cli: &Cli) {
-    let usage = cli.json(&["usage", "export"]);
+    let usage = cli.json(&["usage", "export", "--plan", "gold"]);
     assert_eq!((usage["used"].as_u64(), usage["left"].as_u64()), (Some(3), Some(7)), "{usage}");
     let audit = cli.json(&["audit", "list", "--method", "Config/Apply"]);
     assert_eq!(audit["items"].as_array().unwrap().len(), 2, "{audit}");
@@ -266,14 +266,14 @@ async fn await_reported(cli: &Cli, count: usize) {
     .await;
 }
 
-/// Returns a lab for each release that has teams and stacks. Their members' requests need curl.
-fn level_3_labs(test: &str) -> impl Iterator<Item = ReleaseLab> {
-    let releases = Release::ALL.iter().filter(move |release| release.level >= 3 && has("curl", test));
+/// Returns a lab for each release with at least this feature level. Calls to the AWS management API need curl.
+pub(crate) fn labs_from_level(level: u32, test: &str) -> impl Iterator<Item = ReleaseLab> {
+    let releases = Release::ALL.iter().filter(move |release| release.level >= level && has("curl", test));
     releases.filter_map(move |release| ReleaseLab::from_release(*release, test))
 }
 
 /// Starts a new cluster, and restores the release's backup into it.
-async fn restore(lab: &ReleaseLab) -> Process {
+pub(crate) async fn restore(lab: &ReleaseLab) -> Process {
     let control = lab.control_node("new-control", &["--bootstrap", "--plaintext"]).await;
     let (backup, key) = (lab.files.path("backup"), lab.files.path("control/cluster.key"));
     let (backup, key) = (backup.to_str().unwrap(), key.to_str().unwrap());
@@ -310,7 +310,7 @@ async fn data_directories_open_with_their_objects_usage_telemetry_and_spool() {
 #[tokio::test(flavor = "multi_thread")]
 async fn data_directories_open_with_their_teams_stacks_and_queued_events() {
     const TEST: &str = "data_directories_open_with_their_teams_stacks_and_queued_events";
-    for lab in level_3_labs(TEST) {
+    for lab in labs_from_level(3, TEST) {
         let _control = lab.control_node("control", &[]).await;
         assert_same_output(&lab, "configuration", 8);
         assert_same_output(&lab, "cluster", 3);
@@ -367,7 +367,7 @@ async fn the_backup_restores_into_a_new_cluster() {
 #[tokio::test(flavor = "multi_thread")]
 async fn the_backup_restores_teams_and_stacks() {
     const TEST: &str = "the_backup_restores_teams_and_stacks";
-    for lab in level_3_labs(TEST) {
+    for lab in labs_from_level(3, TEST) {
         let _control = restore(&lab).await;
         assert_same_output(&lab, "configuration", 8);
         assert_earlier_export_applies(&lab);

@@ -25,6 +25,8 @@ use sluice_model::{
 use sluice_proto::model::Document;
 use sluice_telemetry::metric::{COUNTERS, GAUGES, HISTOGRAMS};
 
+const HINT: &str = "see \"Publish a release\" in deploy/docs/contributing.md";
+
 /// Reads the fixture file `name` of every release, and returns the concatenated contents.
 fn released_text(name: &str) -> String {
     Release::ALL.iter().map(|release| std::fs::read_to_string(release.fixture_path(name)).unwrap()).collect()
@@ -54,7 +56,6 @@ fn a_version_counts_as_released_once_the_workspace_has_left_it() {
 
 #[test]
 fn every_released_version_has_a_complete_fixture() {
-    const HINT: &str = "see \"Publish a release\" in deploy/docs/contributing.md";
     let list = std::fs::read_to_string("../data/releases.txt").unwrap();
     let mut listed = Vec::new();
     for line in list.lines() {
@@ -235,8 +236,15 @@ fn every_released_field_enum_value_and_method_is_unchanged() {
 }
 
 #[test]
-fn this_build_has_a_level_of_its_own() {
-    assert_eq!(level::LEVEL, Release::ALL.last().unwrap().level + 1);
+fn each_version_has_a_level_and_a_schema_of_its_own() {
+    let newest = *Release::ALL.last().unwrap();
+    if newest.version == env!("CARGO_PKG_VERSION") {
+        let is_unchanged = Schema::current().signatures == Schema::released(newest).signatures;
+        assert!(is_unchanged, "{} is frozen, so start the next version; {HINT}", newest.version);
+        assert_eq!(level::LEVEL, newest.level);
+    } else {
+        assert_eq!(level::LEVEL, newest.level + 1, "{HINT}");
+    }
 }
 
 #[test]
