@@ -18,14 +18,13 @@ pub const GRACE: f64 = 29.5;
 /// The seconds without a message after which a data node of release 0.1.0 considers the leader lost. The node then uses an equal share of
 /// each unleased limit.
 pub const SILENCE: f64 = 5.0 * REPORT_EVERY;
-/// The seconds without a message after which the leader considers a data node unresponsive. It is below [`SILENCE`], so the leader notices
-/// an outage before a node of release 0.1.0 does.
+/// The seconds without a message after which the leader considers a data node unresponsive, and stops changing its leases.
 pub const SILENCE_SEEN: f64 = 3.0 * REPORT_EVERY;
 /// The seconds that a new leader waits for the data nodes' reports before it grants tokens of low-rate limits. This is enough for nodes to
 /// find the leader even if one control node is down.
 pub const FOUND: f64 = 1.5;
 /// The most seconds that a leader may operate after losing its quorum. The leader also waits this long before it treats an unresponsive
-/// leaseholder as cut off.
+/// node as cut off, which exceeds [`REQUEST_TIMEOUT_MAX`].
 pub const DEPOSED: f64 = 1.3;
 /// The time without a message from the leader after which a simulated node treats its connection as down.
 pub const LINK: f64 = 2.0 * REPORT_EVERY + 0.1;

@@ -226,26 +226,24 @@ impl Allocation {
     /// unreachable.
     pub(crate) fn rate(&self, rule: &ClusterLimit, sessions: &Sessions) -> f64 {
         let rate = self.lease().rate;
-        if self.is_isolated(sessions) { rate.max(rule.share()) } else { rate }
+        if sessions.is_isolated(self.node()) { rate.max(rule.share()) } else { rate }
     }
 
     /// Returns the most tokens that the node may hold, including grants in flight.
     pub(crate) fn tokens_max(&self, now: f64) -> f64 {
-        self.lease().cap.max(self.held()) + self.tokens().in_flight(now)
+        self.lease().cap.max(self.held()) + self.in_flight(now)
+    }
+
+    /// Returns the tokens in transit to waiting requests. A single bucket would still contain them.
+    pub(crate) fn in_flight(&self, now: f64) -> f64 {
+        self.tokens().in_flight(now)
     }
 
     /// Returns the tokens that the leader must assume this node holds. For an unreachable node, that is at least half its share of the
     /// burst.
     pub(crate) fn reserved_tokens(&self, now: f64, rule: &ClusterLimit, sessions: &Sessions) -> f64 {
         let most = self.tokens_max(now);
-        if self.is_isolated(sessions) { most.max(rule.fallback_reserve()) } else { most }
-    }
-
-    /// Returns whether the leader must assume that the node is cut off and is using its equal share of the rate. The timeout is longer for
-    /// a node with a lease.
-    fn is_isolated(&self, sessions: &Sessions) -> bool {
-        let is_held = self.account().is_some_and(LeaseAccount::is_held);
-        if is_held { sessions.is_long_silent(self.node()) } else { sessions.is_silent(self.node()) }
+        if sessions.is_isolated(self.node()) { most.max(rule.fallback_reserve()) } else { most }
     }
 
     pub(crate) fn is_empty(&self) -> bool {

@@ -15,8 +15,6 @@ const SETTLED: f64 = 1e-6;
 pub(crate) struct LeaseAccount {
     /// The sequence number of the newest lease.
     pub(crate) number: u32,
-    /// Whether the node certainly holds a lease, even if the latest lease update has not reached it.
-    is_held: bool,
     /// The total tokens that the node has added to its bucket under its leases, as of its last report.
     pub(crate) dripped: f64,
     /// The largest lease that the node may be using until it acknowledges `next`.
@@ -42,11 +40,6 @@ impl LeaseAccount {
         Self { unsettled: refilled, surplus_before: refilled, ..Self::default() }
     }
 
-    /// Returns whether the node is certain to have a lease.
-    pub(crate) fn is_held(&self) -> bool {
-        self.is_held
-    }
-
     /// Resets the account from a node's first report, adopting the lease that the node already holds.
     pub(crate) fn adopt(self, report: &Report) -> Self {
         let Self { number, sent_at, reported_at, .. } = self;
@@ -58,8 +51,7 @@ impl LeaseAccount {
     /// leases.
     pub(crate) fn with_next(self, now: f64, next: Lease) -> Self {
         let lease = Lease { rate: self.lease.rate.max(next.rate), cap: self.lease.cap.max(next.cap) };
-        let is_held = self.is_held && next.rate > 0.0;
-        Self { number: self.number + 1, is_held, lease, next, sent_at: now, ..self }
+        Self { number: self.number + 1, lease, next, sent_at: now, ..self }
     }
 
     /// Reserves `rate * elapsed` more tokens for the node. Then marks the fraction `surplus` of the refundable tokens as non-refundable.
@@ -114,7 +106,6 @@ impl LeaseAccount {
             // The node received a later message, so the lease update was lost when a stream broke.
             (self.lease, self.next) = (report.lease, report.lease);
         }
-        self.is_held = !report.is_cut_off && report.lease.rate > 0.0 && self.next.rate > 0.0;
     }
 
     /// Returns whether the account can be dropped: no lease was ever issued and no tokens are outstanding.

@@ -245,7 +245,7 @@ impl TokenAllocator {
             .iter()
             .map(move |allocation| (allocation.node(), allocation.rate(rule, sessions), allocation.held()));
         let is_unallocated = move |node: &Node| self.allocations.iter().all(|allocation| allocation.node() != *node);
-        let reserved = sessions.isolated_nodes(rule).filter(is_unallocated).map(move |node| (node, rule.share(), 0.0));
+        let reserved = sessions.isolated_nodes().filter(is_unallocated).map(move |node| (node, rule.share(), 0.0));
         (self.level, held.chain(reserved))
     }
 
@@ -317,7 +317,10 @@ impl TokenAllocator {
         } else {
             // The burst may have been made smaller.
             self.level = self.level.min(rule.burst);
-            let (free, capacity) = ((rule.rate - sum.rate) * elapsed, rule.burst - sum.held - self.level);
+            // A step can begin long before the nodes became isolated, for example if the leader has stalled.
+            let before_isolation = (sessions.isolated_since() - (now - elapsed)).clamp(0.0, elapsed);
+            let free = (rule.rate - sum.rate) * elapsed + sum.fallback_rate * before_isolation;
+            let capacity = rule.burst - sum.held - self.level;
             self.level += match self.isolation {
                 // The bucket makes room for the tokens that silent nodes may accumulate.
                 Isolation::Closed => {

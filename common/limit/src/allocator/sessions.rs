@@ -23,9 +23,11 @@ pub struct Sessions {
     /// for low-rate limits, whose timeout is shorter.
     recovered: Option<Recovery>,
     recovered_unleased: Option<Recovery>,
-    /// The number of nodes silent for over [`SILENCE_SEEN`] seconds. `long_silent` counts those silent for over [`DEPOSED`].
+    /// The number of nodes silent for over [`SILENCE_SEEN`] seconds. `isolated` counts those silent for over [`DEPOSED`].
     silent: u16,
-    long_silent: u16,
+    isolated: u16,
+    /// When the node that has been silent for longest sent its last message.
+    oldest_message: f64,
     version: u64,
 }
 
@@ -39,12 +41,12 @@ struct Session {
     is_attached: bool,
     is_silent: bool,
     /// Whether the node has been silent for over [`DEPOSED`] seconds, the longest that a leader can operate without a quorum.
-    is_long_silent: bool,
+    is_isolated: bool,
 }
 
 impl Session {
     fn new(now: f64, is_attached: bool) -> Option<Self> {
-        Some(Self { last_seen: now, pause: 0.0, since: now, is_attached, is_silent: false, is_long_silent: false })
+        Some(Self { last_seen: now, pause: 0.0, since: now, is_attached, is_silent: false, is_isolated: false })
     }
 }
 
@@ -81,7 +83,8 @@ impl Sessions {
             recovered: None,
             recovered_unleased: None,
             silent: 0,
-            long_silent: 0,
+            isolated: 0,
+            oldest_message: now,
             version: 0,
         }
     }
@@ -133,11 +136,13 @@ impl Sessions {
     /// possible. Call it before rebalancing leases.
     pub fn look(&mut self, now: f64) {
         self.version += 1;
+        self.oldest_message = now;
         for session in &mut self.sessions {
             session.take_if(|session| now - session.last_seen > LEASE + GRACE);
             if let Some(session) = session {
                 session.is_silent = now - session.last_seen > SILENCE_SEEN + session.pause;
-                session.is_long_silent = now - session.last_seen > DEPOSED;
+                session.is_isolated = now - session.last_seen > DEPOSED;
+                self.oldest_message = self.oldest_message.min(session.last_seen);
             }
         }
         let count = |predicate: fn(&Session) -> bool| {
@@ -145,8 +150,7 @@ impl Sessions {
         };
         let (all, attached) = (count(|_| true), count(|session| session.is_attached));
         let counted = |predicate| u16::try_from(count(predicate)).unwrap_or(u16::MAX);
-        (self.silent, self.long_silent) =
-            (counted(|session| session.is_silent), counted(|session| session.is_long_silent));
+        (self.silent, self.isolated) = (counted(|session| session.is_silent), counted(|session| session.is_isolated));
         let recovered = Some(Recovery { spent_scale: all.max(1) as f64 / attached.max(1) as f64, since: now });
         let since = now - self.elected;
         if now >= self.fence && self.recovered.is_none() && (attached == all || since > LEASE) {
@@ -222,29 +226,29 @@ impl Sessions {
         f64::from(self.silent)
     }
 
-    /// Returns the number of nodes that are presumed cut off from the leader. An equal share of the limit is reserved for each.
-    pub(crate) fn isolated_count(&self, rule: &ClusterLimit) -> f64 {
-        f64::from(if rule.is_leasable() { self.long_silent } else { self.silent })
+    /// Returns the number of [isolated](Self::is_isolated) nodes.
+    pub(crate) fn isolated_count(&self) -> f64 {
+        f64::from(self.isolated)
     }
 
-    /// Returns the nodes that are presumed cut off from the leader. An equal share of the limit is reserved for each.
-    pub(crate) fn isolated_nodes(&self, rule: &ClusterLimit) -> impl Iterator<Item = Node> {
-        (0..).map(Node).take(self.sessions.len()).filter(move |node| self.is_isolated(*node, rule))
+    pub(crate) fn isolated_nodes(&self) -> impl Iterator<Item = Node> {
+        (0..).map(Node).take(self.sessions.len()).filter(|node| self.is_isolated(*node))
     }
 
-    /// Returns whether a node is presumed cut off from the leader because it has stopped sending messages. The timeout is shorter for rates
-    /// too low to lease.
-    pub(crate) fn is_isolated(&self, node: Node, rule: &ClusterLimit) -> bool {
-        if rule.is_leasable() { self.is_long_silent(node) } else { self.is_silent(node) }
+    /// Returns a time before which none of the isolated nodes was isolated.
+    pub(crate) fn isolated_since(&self) -> f64 {
+        self.oldest_message + DEPOSED
     }
 
     pub(crate) fn is_silent(&self, node: Node) -> bool {
         self.get(node).is_some_and(|session| session.is_silent)
     }
 
-    /// Returns whether the node has been silent for over [`DEPOSED`] seconds.
-    pub(crate) fn is_long_silent(&self, node: Node) -> bool {
-        self.get(node).is_some_and(|session| session.is_long_silent)
+    /// Returns whether a node is presumed cut off from the leader, which then reserves an equal share of each limit for it.
+    ///
+    /// INVARIANT: the node's longest timeout has passed by then. A share that was reserved while the node still waited would be lost.
+    pub(crate) fn is_isolated(&self, node: Node) -> bool {
+        self.get(node).is_some_and(|session| session.is_isolated)
     }
 
     fn get(&self, node: Node) -> Option<&Session> {

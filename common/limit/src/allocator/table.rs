@@ -179,9 +179,10 @@ mod tests {
 
     const NODES: u16 = 100;
 
-    fn figures(table: &AllocationTable, context: Context<'_>) -> [f64; 8] {
-        let Totals { rate, stale_rate, held, known, pending, pending_rate, leased, .. } = table.totals(context);
-        [rate, stale_rate, held, known, pending, pending_rate, leased.into(), table.active_count()]
+    fn figures(table: &AllocationTable, context: Context<'_>) -> [f64; 9] {
+        let Totals { rate, stale_rate, fallback_rate, held, known, pending, pending_rate, leased, .. } =
+            table.totals(context);
+        [rate, stale_rate, fallback_rate, held, known, pending, pending_rate, leased.into(), table.active_count()]
     }
 
     #[test]

@@ -19,9 +19,11 @@ pub(super) struct Totals {
     /// The tokens per second that unresponsive nodes have leased beyond an equal share of the limit. Each node's excess is capped at one
     /// share.
     pub(super) stale_rate: f64,
+    /// The part of `rate` that is reserved for isolated nodes without a lease account. No report refunds it.
+    pub(super) fallback_rate: f64,
     /// The most tokens that the nodes may hold.
     pub(super) held: f64,
-    /// The tokens that data nodes are known to hold. Excludes what they have refilled locally since their last reports.
+    /// The tokens that data nodes are known to hold, or are about to receive. Excludes their refill since their last reports.
     pub(super) known: f64,
     /// Tokens reserved for leases that are refundable if unused. They grow by `pending_rate` per second.
     pub(super) pending: f64,
@@ -49,8 +51,13 @@ impl Totals {
 
     /// Adds the equal shares that are reserved for isolated nodes without an allocation.
     pub(super) fn with_reservations(self, Context { rule, sessions, .. }: Context<'_>) -> Self {
-        let nodes = sessions.isolated_count(rule) - f64::from(self.isolated);
-        Self { rate: self.rate + nodes * rule.share(), held: self.held + nodes * rule.fallback_reserve(), ..self }
+        let nodes = sessions.isolated_count() - f64::from(self.isolated);
+        Self {
+            rate: self.rate + nodes * rule.share(),
+            fallback_rate: self.fallback_rate + nodes * rule.share(),
+            held: self.held + nodes * rule.fallback_reserve(),
+            ..self
+        }
     }
 
     #[inline]
@@ -61,13 +68,15 @@ impl Totals {
             self.stale_rate += factor * (rate - rule.share()).clamp(0.0, rule.share());
         }
         self.held += factor * allocation.reserved_tokens(now, rule, sessions);
-        self.known += factor * allocation.held();
+        self.known += factor * (allocation.held() + allocation.in_flight(now));
         if let Some(pending) = allocation.pending() {
             self.pending += factor * pending;
             self.pending_rate += factor * rate;
+        } else {
+            self.fallback_rate += factor * rate;
         }
         self.active += sign * i32::from(allocation.is_active());
         self.leased += sign * i32::from(allocation.lease().rate > 0.0);
-        self.isolated += sign * i32::from(sessions.is_isolated(allocation.node(), rule));
+        self.isolated += sign * i32::from(sessions.is_isolated(allocation.node()));
     }
 }

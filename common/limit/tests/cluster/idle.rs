@@ -46,6 +46,8 @@ fn pausing_nodes_stay_within_the_admission_limit() {
     assert_within_limit(0..FEW, |seed| pausing(random_partition(seed)));
     // Regression seeds: tokens that a deferred report states as used must not be refunded later.
     assert_within_limit([226, 289].into_iter(), |seed| pausing(random_partition(seed)));
+    // Nor must the refill of a bucket that is full with the grants in transit.
+    assert_within_limit([1_549].into_iter(), |seed| pausing(random_partition(seed)));
 }
 
 #[test]

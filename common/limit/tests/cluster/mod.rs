@@ -10,6 +10,7 @@ mod idle;
 mod large_fleet;
 mod load;
 mod scenario;
+mod stalls;
 mod statistics;
 mod world;
 

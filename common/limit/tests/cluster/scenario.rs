@@ -7,6 +7,8 @@ use sluice_limit::{
     timing::{DEPOSED, GRACE, LEASE, REPORT_EVERY},
 };
 
+use super::world::FAULT_MS;
+
 /// The cluster size, limit, traffic and injected fault of a simulation run.
 #[derive(Debug, Clone, Copy)]
 pub(crate) struct Scenario {
@@ -72,6 +74,7 @@ impl Scenario {
             Fault::Reconnects { ms, gap_ms } => ms + u64::from(self.nodes - 1) * gap_ms,
             Fault::Twice(ms) => 2 * ms,
             Fault::CutAndCrash(_) => 20_000,
+            Fault::Stalls(Stalls { ms, gap_ms, .. }) => (self.seconds * 1_000 - FAULT_MS).div_ceil(ms + gap_ms) * ms,
         };
         ms as f64 / 1e3
     }
@@ -104,6 +107,7 @@ impl Scenario {
             Fault::None | Fault::Death(_) => (0, 0.0),
             Fault::Cut { nodes, .. } => (nodes, unreserved),
             Fault::Reconnects { .. } => (self.nodes, unreserved),
+            Fault::Stalls(_) => (self.nodes, outage),
             Fault::Restarts(_) => (self.nodes, RECOVERY),
             Fault::Crash(_) => (self.nodes, outage.min(LEASE) + RECOVERY),
             Fault::Partition(_) => (self.nodes, outage.min(DEPOSED + LEASE) + RECOVERY),
@@ -186,4 +190,25 @@ pub(crate) enum Fault {
     Together(u64),
     /// The data nodes restart one by one at the given interval, and then a new leader is elected.
     Restarts(u64),
+    /// Messages are delayed again and again, but none is lost.
+    Stalls(Stalls),
+}
+
+/// Stalls of `ms`, separated by `gap_ms`, that continue until the end of a run.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(crate) struct Stalls {
+    pub(crate) ms: u64,
+    pub(crate) gap_ms: u64,
+    /// Whether the leader's process stalls, and not only its network.
+    pub(crate) stops_leader: bool,
+    /// The round trip that the nodes have measured, which determines their timeouts.
+    pub(crate) round_trip_ms: u64,
+}
+
+impl Stalls {
+    /// Returns the end of the stall that includes the millisecond `at`, if there is one.
+    pub(crate) fn end(self, at: u64) -> Option<u64> {
+        let elapsed = at.checked_sub(FAULT_MS)? % (self.ms + self.gap_ms);
+        (elapsed < self.ms).then(|| at + self.ms - elapsed)
+    }
 }

@@ -12,7 +12,7 @@ use sluice_limit::{
 use super::{
     gateway::Gateway,
     load::Load,
-    scenario::{Fault, Scenario},
+    scenario::{Fault, Scenario, Stalls},
     statistics::{Outcome, Statistics},
 };
 
@@ -56,6 +56,7 @@ struct World {
     isolation: Isolation,
     heartbeat_pause: f64,
     delay_ms: std::ops::RangeInclusive<u64>,
+    stalls: Option<Stalls>,
     ms: u64,
     rng: StdRng,
     gateways: Vec<Gateway>,
@@ -116,6 +117,7 @@ impl World {
             isolation: scenario.policy.isolation,
             heartbeat_pause: scenario.heartbeat_pause,
             delay_ms: scenario.delay_ms.0..=scenario.delay_ms.1,
+            stalls: if let Fault::Stalls(stalls) = scenario.fault { Some(stalls) } else { None },
             ms: 0,
             rng,
             gateways,
@@ -157,6 +159,8 @@ impl World {
             self.gateways[node].rate = report.lease.rate;
         }
         let due = self.ms + self.rng.random_range(self.delay_ms.clone());
+        // After a stall, the leader's timer fires before it reads the delayed messages.
+        let due = self.stalls.and_then(|stalls| stalls.end(due)).map_or(due, |end| end + 1);
         let last = self.last_due.entry((node, is_up)).or_default();
         *last = due.max(*last);
         let sent = Sent { node, term: self.term, message };
@@ -232,13 +236,18 @@ impl World {
         }
     }
 
+    /// Returns the nodes' timeout in a scenario with stalls.
+    fn stall_timeout(&self) -> Option<f64> {
+        self.stalls.map(|stalls| request_timeout(stalls.round_trip_ms as f64 / 1e3))
+    }
+
     fn ask(&mut self, node: usize) {
+        let timeout = self.stall_timeout().unwrap_or(request_timeout(2.0 * *self.delay_ms.end() as f64 / 1e3));
         let gateway = &mut self.gateways[node];
         let now = gateway.now(self.ms);
         if gateway.lease_state.lacks(now) || gateway.lease_state.owes(now) {
             gateway.paused_until = gateway.paused_until.min(now);
-            let round_trip = 2.0 * *self.delay_ms.end() as f64 / 1e3;
-            let ask = gateway.lease_state.ask_within(now, request_timeout(round_trip));
+            let ask = gateway.lease_state.ask_within(now, timeout);
             self.send(node, true, Message::TokenRequest(ask));
         }
     }
@@ -261,13 +270,14 @@ impl World {
     fn tick(&mut self) {
         let (now, rule, isolation) = (self.now(), self.rule, self.isolation);
         let every = millis(REPORT_EVERY);
+        let silence_max = self.stall_timeout().map_or(LINK, |timeout| timeout + REPORT_EVERY);
         for node in 0..self.gateways.len() {
             let gateway = &mut self.gateways[node];
             if gateway.is_dead {
                 continue;
             }
             let now = gateway.now(self.ms);
-            gateway.link.is_up &= now - gateway.link.heard.max(gateway.silence_starts) <= LINK;
+            gateway.link.is_up &= now - gateway.link.heard.max(gateway.silence_starts) <= silence_max;
             if gateway.rest.is_none() && gateway.lease_state.watch(now, gateway.link, &rule, isolation) {
                 gateway.link.is_up = false;
             }
@@ -280,7 +290,8 @@ impl World {
                 self.look(node, now);
             }
         }
-        if self.has_leader && self.ms.is_multiple_of(millis(SHARE_EVERY)) {
+        let is_stalled = self.stalls.is_some_and(|stalls| stalls.stops_leader && stalls.end(self.ms).is_some());
+        if self.has_leader && !is_stalled && self.ms.is_multiple_of(millis(SHARE_EVERY)) {
             self.sessions.look(now);
             let mut messages = Vec::new();
             self.allocator.share(now, &rule, &self.sessions, |node, word| messages.push((node, word)));
@@ -349,7 +360,7 @@ impl World {
     fn fault(&mut self, fault: Fault) {
         let Some(since) = self.ms.checked_sub(FAULT_MS) else { return };
         match fault {
-            Fault::None => {}
+            Fault::None | Fault::Stalls(_) => {}
             Fault::Crash(length) => self.crash(since, length),
             Fault::Partition(length) => {
                 if since == 0 {
