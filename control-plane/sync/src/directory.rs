@@ -11,6 +11,7 @@
 mod node_list;
 
 use std::{
+    collections::BTreeSet,
     fmt,
     sync::Arc,
     time::{Duration, Instant},
@@ -87,7 +88,7 @@ impl<S: Source> directory_server::Directory for DirectoryServer<S> {
                 ..NodeAddress::read(address, from.is_some_and(|from| from.is_loopback()))?
             }),
         };
-        let list = |listing: &mut Listing| listing.record(Instant::now(), &node_id, place);
+        let list = |listing: &mut Listing| listing.handle_registration(Instant::now(), &node_id, place, known);
         let registered = self
             .listing
             .ask(&self.source, Listing::begin, list)
@@ -126,19 +127,22 @@ struct Listing {
     /// Whether registrations have changed, so that the cached node list must be rebuilt.
     is_outdated: bool,
     rebuilt: Instant,
+    /// The digests of the lists that data nodes had during the last warm-up.
+    earlier_digests: BTreeSet<u64>,
 }
 
 /// The data needed to respond to a node's registration. It is encoded later, so that the node list is not copied under the lock.
 struct Reply {
     list: Arc<NodeList>,
     location: String,
-    listed_ms: Option<u64>,
+    listed: Option<Duration>,
 }
 
 impl Reply {
     /// Builds the response to a data node's registration. Omits the node list if the caller's digest of it, `known`, is current.
     fn encode(self, known: Option<u64>, accepts_changes: bool) -> Registered {
-        let unchanged = Registered { digest: self.list.digest, listed_ms: self.listed_ms, ..Registered::default() };
+        let listed_ms = self.listed.map(|listed| u64::try_from(listed.as_millis()).unwrap_or(u64::MAX));
+        let unchanged = Registered { digest: self.list.digest, listed_ms, ..Registered::default() };
         if known == Some(self.list.digest) {
             return unchanged;
         }
@@ -153,18 +157,50 @@ impl Reply {
 
 impl Listing {
     fn begin(now: Instant) -> Self {
-        Self { attendance: LivenessTracker::begin(now), list: Arc::default(), is_outdated: true, rebuilt: now }
+        Self {
+            attendance: LivenessTracker::begin(now),
+            list: Arc::default(),
+            is_outdated: true,
+            rebuilt: now,
+            earlier_digests: BTreeSet::new(),
+        }
+    }
+
+    /// Like [`Self::record`], for a node whose list has the digest `known`.
+    ///
+    /// A node that registered during the warm-up may have expired before it. Only its own list and the current one are certain to
+    /// include it. If a peer had a third list, the node counts as newly listed, so that it clears its cache.
+    fn handle_registration(
+        &mut self,
+        now: Instant,
+        node_id: &str,
+        place: Option<NodeAddress>,
+        known: Option<u64>,
+    ) -> Option<Reply> {
+        let reply = self.record(now, node_id, place);
+        if self.attendance.is_warming_up(now) {
+            self.earlier_digests.extend(known);
+        }
+        let mut reply = reply?;
+        if self.earlier_digests.iter().any(|digest| Some(*digest) != known && *digest != self.list.digest) {
+            reply.listed = self.attendance.tracked_for(now, node_id);
+        }
+        Some(reply)
     }
 
     /// Registers a data node's address, or unregisters the node if `place` is `None`. Returns no response while a new leader is still
     /// waiting for nodes to register, or the node for the next version of the list.
     fn record(&mut self, now: Instant, node_id: &str, place: Option<NodeAddress>) -> Option<Reply> {
         let location = place.as_ref().map(|place| place.edge_location.clone()).unwrap_or_default();
+        let was_warming_up = self.attendance.is_warming_up(now);
         self.is_outdated |= match place {
             Some(place) => self.attendance.record_heartbeat(now, node_id, place),
             None => self.attendance.leave(node_id),
         };
         if self.attendance.is_warming_up(now) {
+            if !was_warming_up {
+                self.earlier_digests.clear();
+            }
             return None;
         }
         if self.is_outdated {
@@ -176,8 +212,7 @@ impl Listing {
             }
         }
         let listed = self.attendance.present_for(now, node_id);
-        let listed_ms = listed.map(|listed| u64::try_from(listed.as_millis()).unwrap_or(u64::MAX));
-        Some(Reply { list: Arc::clone(&self.list), location, listed_ms })
+        Some(Reply { list: Arc::clone(&self.list), location, listed })
     }
 
     /// Repeats a node's last registration, and returns the list's digest.
@@ -215,7 +250,7 @@ mod tests {
             place: Option<NodeAddress>,
             known: Option<u64>,
         ) -> Option<Registered> {
-            self.record(now, node_id, place).map(|reply| reply.encode(known, false))
+            self.handle_registration(now, node_id, place, known).map(|reply| reply.encode(known, false))
         }
     }
 
@@ -320,6 +355,25 @@ mod tests {
         let back = now + 6 * second;
         assert_eq!([listed_ms(back, "b"), listed_ms(back + second, "b")], [Some(0), Some(1_000)]);
         assert_eq!(listed_ms(back + second, "a"), None);
+    }
+
+    #[test]
+    fn only_a_node_that_had_expired_counts_as_newly_listed_by_the_next_leader() {
+        let place = || elsewhere("10.0.0.1:7290");
+        let (mut previous, now) = settled(&["a", "b", "c"].map(|node| (node, place())));
+        let all = previous.register(now, "a", place(), None).unwrap().digest;
+        let without_c = previous.register(now, "c", None, None).unwrap().digest;
+        let listed_ms = |nodes: &[(&str, u64)]| {
+            let mut listing = Listing::begin(now);
+            let mut register_all = |now| -> Vec<_> {
+                nodes.iter().map(|(node, known)| listing.register(now, node, place(), Some(*known))).collect()
+            };
+            register_all(now);
+            register_all(now + WARM_UP).into_iter().map(|reply| reply.unwrap().listed_ms).collect::<Vec<_>>()
+        };
+        assert_eq!(listed_ms(&[("a", without_c), ("b", without_c), ("c", all)]), [None, None, Some(3_000)]);
+        assert_eq!(listed_ms(&[("a", all), ("b", all), ("c", all)]), [None; 3]);
+        assert_eq!(listed_ms(&[("a", all), ("b", all)]), [None; 2], "c failed together with the leader");
     }
 
     #[test]

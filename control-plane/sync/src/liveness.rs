@@ -86,6 +86,11 @@ impl<T: PartialEq> LivenessTracker<T> {
         (came >= self.began + WARM_UP).then(|| now.saturating_duration_since(came))
     }
 
+    /// Returns the time since the first heartbeat that this leader received from a live node.
+    pub(crate) fn tracked_for(&self, now: Instant, node_id: &str) -> Option<Duration> {
+        Some(now.saturating_duration_since(self.nodes.get(node_id)?.came))
+    }
+
     /// Returns the number of live nodes.
     pub(crate) fn count(&self) -> usize {
         self.nodes.len()
