@@ -4,10 +4,11 @@ import contextlib
 import signal
 import threading
 import time
+from concurrent.futures import ThreadPoolExecutor
 from pathlib import Path
 
 import pytest
-from availability_support import call, metric, start_deployment
+from availability_support import call, metric, start_backend, start_deployment
 from caller_support import start_caller_api
 from daemons import free_address
 from harness import eventually, request
@@ -133,6 +134,63 @@ def test_a_node_that_reaches_only_a_follower_shares_limits_through_it(tmp_path):
             assert "limits-relayed" in cluster.problems()
 
         eventually(is_reported)
+
+
+@pytest.mark.slow
+@pytest.mark.timed
+def test_a_leader_that_stalls_repeatedly_throttles_no_client_within_its_limit(tmp_path):
+    with start_deployment(tmp_path) as cluster, ThreadPoolExecutor(8) as pool:
+        nodes = [cluster.data_node().start().wait_until_ready() for _ in range(2)]
+        api = cluster.deploy("metered", needs_key=True)
+        (key,) = cluster.keys(api, "small", ["key"], "--rate", "5", "--burst", "10")
+        wait_until_shared(*nodes)
+        for node in nodes:
+            wait_until_served(node, api, key)
+
+        def stall():
+            for _ in range(21):
+                time.sleep(0.3)
+                with paused(cluster.nodes.processes[0]):
+                    time.sleep(0.4)
+
+        stalls, responses = pool.submit(stall), []
+        for node in nodes * 30:
+            time.sleep(0.25)
+            responses.append(pool.submit(call, node, api, key))
+        stalls.result()
+        assert [response.result().status for response in responses].count(200) == 60
+
+
+@pytest.mark.slow
+def test_an_expired_node_that_returns_together_with_the_leader_clears_its_cache(tmp_path):
+    body = b"old"
+    with start_deployment(tmp_path) as cluster, start_backend(lambda handler: handler.respond(body)) as backend:
+        first, second = (cluster.data_node().start().wait_until_ready() for _ in range(2))
+        parameter = "method.request.querystring.id"
+        integration = {"type": "HTTP_PROXY", "httpMethod": "GET", "uri": backend, "cacheKeyParameters": [parameter]}
+        api = cluster.deploy("cached", integration, parameters={parameter: False})
+        caching = ("*/*/caching/enabled=true", "*/*/caching/requireAuthorizationForCacheControl=false")
+        cluster.cli("stage", "set", api, "prod", "cacheClusterEnabled=true", *caching)
+        cluster.cli("api", "deploy", api, "--stage", "marker")
+
+        def assert_bodies(expected, **headers):
+            headers["Host"] = f"{api}.execute-api.localhost"
+            assert {request(f"{first.urls['http']}/prod/?id={number}", headers=headers).body for number in range(20)} == {expected}
+
+        def assert_members(*nodes):
+            assert {metric(node, "sluice_cache_members") for node in nodes} == {len(nodes)}
+
+        eventually(lambda: assert_members(first, second))
+        assert_bodies(b"old")
+        body = b"new"
+        with paused(second.process):
+            eventually(lambda: assert_members(first))
+            assert_bodies(b"new", **{"Cache-Control": "max-age=0"})
+            # After 4 s without heartbeats, the leader collects registrations as a new one does.
+            with paused(cluster.nodes.processes[0]):
+                time.sleep(5)
+        eventually(lambda: assert_members(first, second))
+        eventually(lambda: assert_bodies(b"new"))
 
 
 def cpu_seconds(process):
