@@ -202,6 +202,16 @@ def test_statistics_cover_all_apis_of_a_name(cloudwatch, traffic):
     assert too_many[:2] == (400, "InvalidParameterCombination")
 
 
+def test_sixty_periods_begin_at_the_start_time(cloudwatch, traffic):
+    query = {"Namespace": NAMESPACE, "MetricName": "Count", "Dimensions": dimensions(ApiName=traffic.name), "Statistics": ["Sum"]}
+    now = datetime.now(UTC)
+    # `zappa status` sends the first query. At most one of the two starts is a multiple of the period.
+    for start in (now - timedelta(minutes=1440), now - timedelta(minutes=1441)):
+        points = cloudwatch.get_metric_statistics(**query, StartTime=start, EndTime=now, Period=1440)["Datapoints"]
+        assert sum(point["Sum"] for point in points) == 8
+        assert {(point["Timestamp"] - start.replace(second=0, microsecond=0)).total_seconds() % 1440 for point in points} == {0}
+
+
 def test_listed_metrics_have_data(cloudwatch, traffic):
     metrics = cloudwatch.list_metrics(MetricName="Count", Dimensions=dimensions(ApiName=traffic.name))["Metrics"]
     queries = [

@@ -42,8 +42,8 @@ const DATAPOINTS_MAX: u64 = 1_440;
 const PERCENTILES_MAX: usize = 10;
 const QUERIES_MAX: usize = 500;
 /// The maximum number of periods to query one at a time. Separate queries let periods begin at the requested start time, as on AWS. Longer
-/// ranges are aligned to multiples of the period.
-const UNALIGNED_PERIODS_MAX: u64 = 24;
+/// ranges are aligned to multiples of the period. Zappa requests 60, and rounding the start time adds one.
+const UNALIGNED_PERIODS_MAX: u64 = 61;
 const DAY_MS: u64 = 86_400_000;
 
 pub(super) async fn get_metrics(admin: &AdminClient, request: GetMetricsRequest) -> Result<GetMetricsReply, Status> {
