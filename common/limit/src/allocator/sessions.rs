@@ -246,7 +246,7 @@ impl Sessions {
 
     /// Returns whether a node is presumed cut off from the leader, which then reserves an equal share of each limit for it.
     ///
-    /// INVARIANT: the node's longest timeout has passed by then. A share that was reserved while the node still waited would be lost.
+    /// A share that is reserved while the node still waits is lost, so the threshold exceeds the node's longest timeout.
     pub(crate) fn is_isolated(&self, node: Node) -> bool {
         self.get(node).is_some_and(|session| session.is_isolated)
     }
