@@ -77,6 +77,15 @@ class Provider(ThreadingHTTPServer):
 
         super().__init__(("127.0.0.1", 0), Handler)
 
+    def __enter__(self):
+        threading.Thread(target=self.serve_forever, args=[0.05], daemon=True).start()
+        return self
+
+    def __exit__(self, *_):
+        self.gate.set()
+        self.shutdown()
+        self.server_close()
+
     def resources(self, **properties):
         variables = {"Variables": {"RECORDER": f"http://127.0.0.1:{self.server_port}"}}
         return {"Fn": function("", Code={"ZipFile": HANDLER}, Environment=variables, Timeout=120), "Seed": custom(**properties)}
@@ -93,10 +102,7 @@ class Provider(ThreadingHTTPServer):
 @pytest.fixture
 def provider():
     with Provider() as server:
-        threading.Thread(target=server.serve_forever, args=[0.05], daemon=True).start()
         yield server
-        server.gate.set()
-        server.shutdown()
 
 
 @pytest.fixture

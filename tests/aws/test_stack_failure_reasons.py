@@ -9,9 +9,10 @@ from lambda_support import unique
 from production_cluster import ProductionCluster
 from secure_cluster import start_control_nodes
 from stack_support import Stack, function, ref, resource
-from test_custom_resources import custom
+from test_custom_resources import Provider, custom
 from test_everyday_settings import rejection
 from test_function_hosts import start_data_node
+from test_function_qualifier_settings import wait_for_status
 
 PYTHON = """
 import cfnresponse, os
@@ -28,26 +29,46 @@ exports.handler = (event, context) => {
 """
 
 
-def failure(client, code, runtime="python3.12", **options):
-    """Returns a stack whose custom resource has timed out, and the reason."""
-    stack = Stack(client, Parameters={"Password": {"Type": "String", "NoEcho": True, "Default": "open-sesame"}})
+def failure(cluster, code, runtime="python3.12", **options):
+    """Returns a stack whose custom resource has timed out, and the reason.
+
+    A cold start on a busy machine can outlast the timeout, so `Gate` holds the stack until every data node has started the function.
+    """
+    stack = Stack(cluster.client("cloudformation"), Parameters={"Password": {"Type": "String", "NoEcho": True, "Default": "open-sesame"}})
     variables = {"KEY": {"Fn::GetAtt": ["Key", "SecretAccessKey"]}}
-    provider = function("", Code={"ZipFile": code}, Runtime=runtime, FunctionName=stack.name, Environment={"Variables": variables})
-    key = {"User": resource("IAM::User"), "Key": resource("IAM::AccessKey", UserName=ref("User"))}
-    expected = "CREATE_FAILED" if options else "ROLLBACK_COMPLETE"
-    stack.create(key | {"Fn": provider, "Seed": custom(ServiceTimeout=3, Password=ref("Password"))}, expected, **options)
-    return stack, next(event["ResourceStatusReason"] for event in stack.events() if event["ResourceStatus"] == "CREATE_FAILED")
+    with Provider() as provider:
+        resources = {
+            "User": resource("IAM::User"),
+            "Key": resource("IAM::AccessKey", UserName=ref("User")),
+            "Fn": function("", Code={"ZipFile": code}, Runtime=runtime, FunctionName=stack.name, Environment={"Variables": variables}),
+            "Version": resource("Lambda::Version", FunctionName=ref("Fn"), ProvisionedConcurrencyConfig={"ProvisionedConcurrentExecutions": 1}),
+            "GateFn": provider.resources()["Fn"],
+            "Gate": custom("GateFn") | {"DependsOn": "Version", "DeletionPolicy": "Retain"},
+            "Seed": custom(ServiceToken=ref("Version"), ServiceTimeout=3, Password=ref("Password")) | {"DependsOn": "Gate"},
+        }
+        provider.gate.clear()
+        stack.create(resources, None, **options)
+        provider.next()
+        wait_for_status(cluster.client("lambda"), "READY", FunctionName=stack.name, Qualifier="1")
+    stack.wait("CREATE_FAILED" if options else "ROLLBACK_COMPLETE")
+    return stack, first_failure(stack)
+
+
+def first_failure(stack):
+    return next(event["ResourceStatusReason"] for event in stack.events() if event["ResourceStatus"] == "CREATE_FAILED")
 
 
 @pytest.mark.parametrize(("code", "runtime"), [(PYTHON, "python3.12"), pytest.param(NODE, "nodejs22.x", marks=pytest.mark.slow)], ids=["python", "node"])
 def test_a_timeout_quotes_the_error_of_a_function_that_the_rollback_deletes(production, code, runtime):
-    stack, reason = failure(production.member().client("cloudformation"), code, runtime)
-    assert f":function:{stack.name} logged" in reason and "cannot log in with **** or ****" in reason
+    stack, reason = failure(production.member(), code, runtime)
+    assert f":function:{stack.name}:1 logged" in reason and "cannot log in with **** or ****" in reason
     assert "open-sesame" not in stack.reasons()
 
 
 def test_a_timeout_quotes_a_failed_import(cluster):
-    assert "No module named 'absent'" in failure(cluster.client("cloudformation"), "import absent", DisableRollback=True)[1]
+    resources = {"Fn": function("", Code={"ZipFile": "import absent"}), "Seed": custom(ServiceTimeout=3)}
+    stack = Stack(cluster.client("cloudformation")).create(resources, "CREATE_FAILED", DisableRollback=True)
+    assert "No module named 'absent'" in first_failure(stack)
 
 
 def test_a_caller_who_may_not_read_logs_gets_only_the_invocations_id(production):
@@ -56,10 +77,9 @@ def test_a_caller_who_may_not_read_logs_gets_only_the_invocations_id(production)
     statements = '[{"Effect": "Allow", "Action": "*", "Resource": "*"}, {"Effect": "Deny", "Action": "logs:FilterLogEvents", "Resource": "*"}]'
     iam.put_user_policy(UserName=user, PolicyName="all", PolicyDocument=f'{{"Version": "2012-10-17", "Statement": {statements}}}')
     key = production.cli("iam", "grant", "create", "--user", user, "--role", "deployer", "--management-only")
-    client = ProductionCluster(production.machines, production.ready, "", key).client("cloudformation")
-    stack, reason = failure(client, PYTHON, DisableRollback=True)
+    stack, reason = failure(ProductionCluster(production.machines, production.ready, "", key), PYTHON, DisableRollback=True)
     assert "cannot log in" not in reason
-    request_id = re.search(rf":function:{stack.name} for requestId \[(.+)\]", reason)[1]
+    request_id = re.search(rf":function:{stack.name}:1 for requestId \[(.+)\]", reason)[1]
     assert "cannot log in" in str(production.cli("function", "logs", stack.name, "--request", request_id))
     stack.delete()
 
