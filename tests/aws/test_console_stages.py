@@ -179,3 +179,11 @@ def test_saving_the_stage_form_preserves_all_of_sluices_own_settings(cluster, tm
     cluster.cli("api", "deploy", rest, "--stage", "prod", "--rollout")
     cluster.cli("rollout", "abort", rest, "prod")
     assert wait_for_event(server, rest)["type"] == "rollout.aborted"
+
+
+def test_the_metrics_of_a_canary_can_be_read_in_its_first_second(cluster, tmp_path, server):
+    """The stage's page sends such a query directly after a deployment."""
+    api_id = deploy_api(cluster.cli, tmp_path, unique("canary"), server)
+    cluster.cli("api", "deploy", api_id, "--stage", "prod", "--canary", "50")
+    for _ in range(3):
+        assert cluster.cli("metrics", api_id, "--stage", "prod", "--by", "canary", "--since", "1ms")["items"] == []

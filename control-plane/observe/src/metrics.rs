@@ -200,7 +200,8 @@ fn check_detail(request: &GetMetricsRequest) -> Result<(), Status> {
 
 fn times(request: &GetMetricsRequest, to_ms: u64, now_ms: u64) -> Result<spans::TimeRange, Status> {
     let now = now_ms / 1_000;
-    let (from, to) = (to_ms.saturating_sub(request.span_ms) / 1_000, to_ms.div_ceil(1_000).min(now));
+    // The current second has no data yet, but a range may start in it.
+    let (from, to) = (to_ms.saturating_sub(request.span_ms) / 1_000, to_ms.div_ceil(1_000).min(now + 1));
     if request.span_ms == 0 || from >= to {
         return Err(invalid("spanMs", "the time range is empty or in the future", ""));
     }
@@ -233,4 +234,28 @@ fn page_of(token: Option<&str>) -> Result<(Option<u64>, usize), Status> {
     let read = token.split_once('.').and_then(|(to, shown)| Some((Some(to.parse().ok()?), shown.parse().ok()?)));
     let wrong = || invalid("pageToken", "invalid page token", "use the token of the previous page, or omit it");
     read.ok_or_else(wrong)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_range_may_start_in_the_current_second_but_not_later() {
+        let hour = 1_699_999_200;
+        for now in [hour - 1, hour, hour + 1] {
+            for period_s in [0, 1, 60] {
+                let range = |from: u64, span_ms| {
+                    let request = GetMetricsRequest { span_ms, period_s, ..GetMetricsRequest::default() };
+                    times(&request, from * 1_000 + span_ms, now * 1_000 + 500)
+                };
+                for span_ms in [1, 1_000, 60_000] {
+                    let spans = range(now, span_ms).unwrap().spans();
+                    assert!(spans.iter().any(|span| (span.from_second..span.to_second).contains(&now)), "{spans:?}");
+                    assert!(range(now + 1, span_ms).is_err());
+                }
+                assert!(range(now, 0).is_err());
+            }
+        }
+    }
 }

@@ -42,7 +42,7 @@ impl TimeRange {
         }
         let unit = period.unwrap_or(shortest);
         // The future has no data, so the current hour can be read as one row.
-        let to = if to >= now { now.next_multiple_of(STEPS[STEPS.len() - 1].0) } else { to.next_multiple_of(unit) };
+        let to = if to >= now { to.min(now + 1).next_multiple_of(HOUR) } else { to.next_multiple_of(unit) };
         Ok(Self { from: from / unit * unit, to, period, shortest })
     }
 
