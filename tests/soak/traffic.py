@@ -15,7 +15,7 @@ from cluster import CONNECTION_ERRORS, TIMEOUT, running, send
 from harness import REGION, eventually
 from report import CheckError, expect
 from websockets.client import ClientProtocol
-from websockets.frames import Opcode
+from websockets.frames import Close, CloseCode, Opcode
 from websockets.protocol import State
 from websockets.uri import parse_uri
 
@@ -126,11 +126,15 @@ class WebSocket:
     def receive(self):
         with calling(self.process, "WebSocket message"):
             frame = self._next_event()
+            if frame.opcode is Opcode.CLOSE and Close.parse(frame.data).code == CloseCode.GOING_AWAY:
+                raise ConnectionError("the node closed the connection with the code 1001")
         expect(frame.opcode is Opcode.TEXT, f"{self.process.node.name}: expected a text message, found {frame}")
         return frame.data.decode()
 
     def call(self, message):
-        self._protocol.send_text(json.dumps(message).encode())
+        # A draining node's Close frame can arrive together with the previous response.
+        if self._protocol.state is State.OPEN:
+            self._protocol.send_text(json.dumps(message).encode())
         return self.receive()
 
     def version(self):
