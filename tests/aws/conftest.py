@@ -70,9 +70,9 @@ def addon_env(tmp_path_factory):
     return env
 
 
-@pytest.fixture(scope="session")
+@pytest.fixture(scope="module")
 def moto_cluster(tmp_path_factory, moto_url, addon_env):
-    """A cluster with the add-ons, which uses moto for the services that Sluice lacks."""
+    """A cluster with the add-ons, which uses moto for the services that Sluice lacks. Per file, because an idle one uses CPU time."""
     with start_cluster(tmp_path_factory.mktemp("moto-cluster") / "dev.log", "--aws-endpoint", moto_url, env=addon_env) as running:
         yield running
 

@@ -22,8 +22,8 @@ def cluster(tmp_path_factory):
 
 
 @pytest.fixture
-def production(tmp_path_factory, moto_url, addon_env):
-    """Not the shared cluster: a count of 0 needs complete metrics, and other tests kill its nodes."""
+def own_cluster(tmp_path_factory, moto_url, addon_env):
+    """Not the shared production cluster: a count of 0 needs complete metrics, and other tests kill its nodes."""
     with start_production(tmp_path_factory.mktemp("production"), moto_url, addon_env) as running:
         yield running
 
@@ -75,8 +75,8 @@ MOCK = {"methodIntegration": {"type": "MOCK", "requestTemplates": {"application/
 MOCK["methodResponses"] = {"200": {"statusCode": "200"}}
 
 
-def test_a_member_sees_the_requests_of_each_change_and_a_pipeline_fails(production, tmp_path):
-    member, name = production.member(), unique("shop")
+def test_a_member_sees_the_requests_of_each_change_and_a_pipeline_fails(own_cluster, tmp_path):
+    member, name = own_cluster.member(), unique("shop")
     methods = dict.fromkeys(["GET /pets/{id}", "ANY /orders", "GET /unused"], MOCK)
     apply(member, tmp_path, {name: rest(methods, stages=PROD | {"test": {"deploy": True}})})
     api_id, gate = member.cli("api", "get", name)["id"], ("deployment", "diff", name, "--stage", "prod", "--fail-on-breaking")
@@ -97,13 +97,13 @@ def test_a_member_sees_the_requests_of_each_change_and_a_pipeline_fails(producti
     assert member.run("deployment", "diff", name, "--stage", "prdo", "--fail-on-breaking").returncode == 1
 
     # The API is shared, which does not let the other team read it.
-    other = production.member()
-    production.cli("team", "share", other.team, f"api/{api_id}")
+    other = own_cluster.member()
+    own_cluster.cli("team", "share", other.team, f"api/{api_id}")
     denied = other.run("deployment", "diff", api_id, first)
     assert (denied.returncode, denied.stdout) == (1, "")
-    production.cli("team", "unshare", other.team, f"api/{api_id}")
+    own_cluster.cli("team", "unshare", other.team, f"api/{api_id}")
 
-    with production.killed("control", (production.leader() + 1) % 3):
+    with own_cluster.killed("control", (own_cluster.leader() + 1) % 3):
         assert "is unreachable" in breaking(member, name)["incompleteReason"]
         text = member.run(*gate, "-o", "table").stdout
         assert "GET /unused: removed (requests: unknown)" in text and "(requests: at least 3)" in text
