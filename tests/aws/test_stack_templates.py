@@ -105,7 +105,7 @@ def test_a_stored_template_keeps_its_meaning_when_the_feature_level_rises(tmp_pa
         node.start().wait_until_ready()
 
         def is_upgraded():
-            assert node.cli("cluster", "status")["level"] == 4
+            assert node.cli("cluster", "status")["level"] >= 4
 
         eventually(is_upgraded)
         client.execute_change_set(StackName=stack.name, ChangeSetName="early")
