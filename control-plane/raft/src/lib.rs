@@ -48,7 +48,7 @@ pub use compat::*;
 pub use disk::DiskShortage;
 pub use error::{ProposeError, RaftNodeError, ReadBarrierError, RewindError};
 pub use fail_points::FailPoints;
-pub use raft::{Leadership, LogPositions, MemberStatus, ProposalResult, Raft, VoterClockSkew};
+pub use raft::{Leadership, LogPositions, MemberStatus, ProposalResult, Raft, StateChanges, VoterClockSkew};
 pub use rewind::{HistoryPoint, HistoryWindow, RewindTo};
 pub use service::RaftService;
 pub use settings::RaftSettings;

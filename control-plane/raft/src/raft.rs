@@ -3,6 +3,7 @@
 //! Raft has its own threads, so that other work cannot delay heartbeats. Dropping the last handle stops it abruptly, like a crash.
 
 mod addresses;
+mod changes;
 mod clock;
 mod handover;
 mod leadership;
@@ -34,8 +35,8 @@ use tracing::{info, warn};
 
 use self::runtime::RaftRuntime;
 pub use self::{
-    clock::VoterClockSkew, leadership::Leadership, members::MemberStatus, positions::LogPositions,
-    propose::ProposalResult,
+    changes::StateChanges, clock::VoterClockSkew, leadership::Leadership, members::MemberStatus,
+    positions::LogPositions, propose::ProposalResult,
 };
 use crate::{
     DiskShortage, HistoryWindow, RaftNodeError, RaftSettings, RewindError, RewindTo, StoreSnapshot,
