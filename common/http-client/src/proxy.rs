@@ -28,11 +28,11 @@ struct Proxies(Option<Matcher>);
 
 impl Proxies {
     fn new(url: &str, exceptions: &str) -> Self {
-        let proxy = Matcher::builder().https(url).build().intercept(&Uri::from_static("https://example.com"));
+        let proxy = Matcher::builder().https(url).build_lossy().intercept(&Uri::from_static("https://example.com"));
         let is_valid = url.is_empty() || proxy.is_some_and(|proxy| proxy.uri().scheme() == Some(&Scheme::HTTP));
         // The matcher applies `*` only to names.
         let url = if exceptions.trim() == "*" { "" } else { url };
-        Self((is_valid || url.is_empty()).then(|| Matcher::builder().https(url).no(exceptions).build()))
+        Self((is_valid || url.is_empty()).then(|| Matcher::builder().https(url).no(exceptions).build_lossy()))
     }
 
     fn select(&self, uri: &Uri) -> io::Result<Option<Intercept>> {

@@ -66,7 +66,7 @@ impl Authority {
     }
 
     pub(crate) fn with_name(cluster_id: &str, common_name: &str) -> Result<(Self, Secret<String>), IdentityError> {
-        let key = KeyPair::generate().map_err(failure("a new CA key"))?;
+        let key = KeyPair::generate_for(&rcgen::PKCS_ECDSA_P256_SHA256).map_err(failure("a new CA key"))?;
         let key_pem = Secret::new(key.serialize_pem());
         let mut params = params(cluster_id, common_name, SystemTime::now() + CA_VALIDITY)?;
         params.is_ca = IsCa::Ca(BasicConstraints::Constrained(0));
@@ -184,7 +184,7 @@ impl Authority {
 /// # Errors
 /// `Certificate` if key generation fails.
 pub fn certificate_request() -> Result<(Secret<String>, String), IdentityError> {
-    let key = KeyPair::generate().map_err(failure("a new private key"))?;
+    let key = KeyPair::generate_for(&rcgen::PKCS_ECDSA_P256_SHA256).map_err(failure("a new private key"))?;
     let request = CertificateParams::default().serialize_request(&key).map_err(failure("a certificate request"))?;
     let request_pem = request.pem().map_err(failure("a certificate request"))?;
     Ok((Secret::new(key.serialize_pem()), request_pem))

@@ -8,7 +8,7 @@ use std::sync::Arc;
 use rustls::{
     ClientConfig, RootCertStore, ServerConfig,
     client::Resumption,
-    crypto::{CryptoProvider, ring},
+    crypto::CryptoProvider,
     server::{NoServerSessionStorage, WebPkiClientVerifier},
     version::TLS13,
 };
@@ -194,7 +194,7 @@ fn sluice_uri(certificate: &CertificateDer<'_>, what: &'static str) -> Result<St
 }
 
 pub(crate) fn provider() -> Arc<CryptoProvider> {
-    Arc::new(ring::default_provider())
+    Arc::new(sluice_x509::crypto_provider())
 }
 
 pub(crate) fn roots(ca_pem: &str) -> Result<RootCertStore, IdentityError> {

@@ -109,7 +109,7 @@ impl RelyingParty {
     pub fn with_system_roots() -> Self {
         let mut roots = rustls::RootCertStore::empty();
         roots.add_parsable_certificates(rustls_native_certs::load_native_certs().certs);
-        let tls = rustls::ClientConfig::builder_with_provider(rustls::crypto::ring::default_provider().into())
+        let tls = rustls::ClientConfig::builder_with_provider(sluice_x509::crypto_provider().into())
             .with_safe_default_protocol_versions()
             .expect("ring supports the default TLS versions")
             .with_root_certificates(roots)

@@ -13,7 +13,7 @@ use hyper_util::rt::TokioIo;
 use prost::Message as _;
 use reqsign_core::{HttpSend, StaticEnv};
 use ring::{digest, hmac};
-use rustls::{RootCertStore, crypto::ring::default_provider};
+use rustls::RootCertStore;
 use sluice_compile::Credentials;
 use sluice_model::CredentialKey;
 use sluice_proto::model::Credential;
@@ -27,7 +27,8 @@ const SECRET: &str = "wJalrXUtnFEMI/K7MDENG+bPxRfiCYEXAMPLEKEY";
 
 /// Returns a signer that sees only the environment variables in `env`.
 fn signer(env: &[(&str, &str)]) -> Signer {
-    let tls = ClientConfig::builder_with_provider(Arc::new(default_provider())).with_safe_default_protocol_versions();
+    let tls = ClientConfig::builder_with_provider(Arc::new(sluice_x509::crypto_provider()))
+        .with_safe_default_protocol_versions();
     let tls = Arc::new(tls.unwrap().with_root_certificates(RootCertStore::empty()).with_no_client_auth());
     let envs: HashMap<_, _> = env.iter().map(|(name, value)| ((*name).to_owned(), (*value).to_owned())).collect();
     let context = fetch::context(tls).with_crypto(Ring).with_env(StaticEnv { envs, home_dir: None });

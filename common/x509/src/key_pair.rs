@@ -106,7 +106,7 @@ impl KeyPairPem {
         params.not_before = time(now - CLOCK_SKEW_SECONDS)?;
         params.not_after = time(now + GENERATED_VALIDITY_SECONDS)?;
         params.extended_key_usages = vec![ExtendedKeyUsagePurpose::ClientAuth];
-        let key = KeyPair::generate().map_err(|error| failed(&error))?;
+        let key = KeyPair::generate_for(&rcgen::PKCS_ECDSA_P256_SHA256).map_err(|error| failed(&error))?;
         let certificate = params.self_signed(&key).map_err(|error| failed(&error))?;
         Self::parse(&certificate.pem(), "", &key.serialize_pem(), Purpose::Client)
     }

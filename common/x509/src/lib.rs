@@ -17,3 +17,9 @@ pub use key_pair::{KeyPairPem, Purpose, certified_key};
 pub use pem::{certificates, der_to_pem, has_private_key, is_pkcs7, revocation_lists};
 pub use revocation::{RevocationListInfo, describe_revocation_lists};
 pub use trust::{TrustBundle, incomplete_chains};
+
+/// Returns the cryptography of every TLS connection. Pass it to rustls explicitly; no provider is installed globally.
+pub fn crypto_provider() -> rustls::crypto::CryptoProvider {
+    #[expect(deprecated, reason = "ring lacks post-quantum key exchange, but it is Sluice's only crypto library")]
+    rustls::crypto::ring::default_provider()
+}

@@ -18,7 +18,7 @@ fn issue(name: &str, parent: Option<&Issued>) -> Issued {
     if !name.contains('.') {
         params.is_ca = IsCa::Ca(BasicConstraints::Unconstrained);
     }
-    let key = KeyPair::generate().unwrap();
+    let key = KeyPair::generate_for(&rcgen::PKCS_ECDSA_P256_SHA256).unwrap();
     let certificate = match parent {
         Some(parent) => params.signed_by(&key, &parent.issuer),
         None => params.self_signed(&key),

@@ -163,7 +163,8 @@ async fn account_key(store: &Store, issuer: &AcmeIssuer) -> Result<KeyPair, Acme
             return Ok(KeyPair::from_pem(&pem)?);
         }
         drop(view);
-        let private_key = credentials.seal_acme_key(&KeyPair::generate()?.serialize_pem());
+        let private_key =
+            credentials.seal_acme_key(&KeyPair::generate_for(&rcgen::PKCS_ECDSA_P256_SHA256)?.serialize_pem());
         let account = AcmeAccount { directory_url: issuer.directory_url.clone(), private_key };
         // If another attempt has stored a key meanwhile, the next iteration finds that one.
         store.put(Table::AcmeAccount, &id, account.encode_to_vec(), None).await?;

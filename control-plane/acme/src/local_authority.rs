@@ -33,7 +33,7 @@ impl LocalAuthority {
         let mut params = params("Sluice development certificate", names, CERTIFICATE_VALIDITY)?;
         params.extended_key_usages = vec![ExtendedKeyUsagePurpose::ServerAuth];
         params.use_authority_key_identifier_extension = true;
-        let key = KeyPair::generate()?;
+        let key = KeyPair::generate_for(&rcgen::PKCS_ECDSA_P256_SHA256)?;
         let chain = params.signed_by(&key, issuer)?.pem() + &issuer.pem();
         attempt.install(&chain, &key.serialize_pem()).await
     }
@@ -43,7 +43,7 @@ fn generate() -> Result<CertifiedIssuer<'static, KeyPair>, rcgen::Error> {
     let mut params = params("Sluice development CA", Vec::new(), AUTHORITY_VALIDITY)?;
     params.is_ca = IsCa::Ca(BasicConstraints::Constrained(0));
     params.key_usages = vec![KeyUsagePurpose::KeyCertSign];
-    CertifiedIssuer::self_signed(params, KeyPair::generate()?)
+    CertifiedIssuer::self_signed(params, KeyPair::generate_for(&rcgen::PKCS_ECDSA_P256_SHA256)?)
 }
 
 fn params(common_name: &str, domain_names: Vec<String>, validity: Duration) -> Result<CertificateParams, rcgen::Error> {

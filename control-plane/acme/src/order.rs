@@ -42,7 +42,9 @@ async fn resume_or_place(attempt: &mut Attempt, account: &Account) -> Result<(Or
         Some(stored) => (stored.clone(), Some(stored.url)),
         None => {
             let credentials = attempt.store.credentials(&attempt.store.raft.view())?;
-            let private_key = Some(credentials.seal_acme_key(&KeyPair::generate()?.serialize_pem()));
+            let private_key = Some(
+                credentials.seal_acme_key(&KeyPair::generate_for(&rcgen::PKCS_ECDSA_P256_SHA256)?.serialize_pem()),
+            );
             let intent = AcmeOrder { account_url: account_url.to_owned(), private_key, ..AcmeOrder::default() };
             attempt.save_order(&intent).await?;
             (intent, None)

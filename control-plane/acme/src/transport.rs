@@ -13,7 +13,7 @@ use bytes::Bytes;
 use http::{HeaderValue, Request, Response, header, uri::Scheme};
 use http_body_util::BodyExt as _;
 use instant_acme::{BodyWrapper, BytesResponse, Problem};
-use rustls::{ClientConfig, RootCertStore, crypto::ring::default_provider};
+use rustls::{ClientConfig, RootCertStore};
 use sluice_http_client::HttpClient;
 use sluice_proto::model::AcmeIssuer;
 use tokio::time::timeout;
@@ -44,7 +44,7 @@ impl Transport {
             let message = "no root certificate is available to verify the ACME directory; set --acme-ca-file";
             return Err(AcmeError::Other(message.to_owned()));
         }
-        let tls = ClientConfig::builder_with_provider(Arc::new(default_provider()))
+        let tls = ClientConfig::builder_with_provider(Arc::new(sluice_x509::crypto_provider()))
             .with_safe_default_protocol_versions()
             .expect("ring supports the default TLS versions")
             .with_root_certificates(roots)

@@ -11,7 +11,6 @@ use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
 use rustls::client::danger::ServerCertVerifier;
-use rustls::crypto::ring;
 use rustls::{CertificateError, ClientConfig, RootCertStore};
 use rustls_pki_types::CertificateDer;
 use rustls_pki_types::pem::PemObject as _;
@@ -121,7 +120,7 @@ impl UpstreamTls {
 }
 
 fn client_config(verifier: Arc<Verifier>) -> Result<Arc<ClientConfig>, UpstreamTlsError> {
-    let builder = ClientConfig::builder_with_provider(Arc::new(ring::default_provider()));
+    let builder = ClientConfig::builder_with_provider(Arc::new(sluice_x509::crypto_provider()));
     let builder = builder.with_safe_default_protocol_versions().map_err(UpstreamTlsError::Unavailable)?;
     let mut config = builder.dangerous().with_custom_certificate_verifier(verifier).with_no_client_auth();
     config.alpn_protocols = vec![b"http/1.1".to_vec()];

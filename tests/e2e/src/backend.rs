@@ -82,7 +82,10 @@ impl Backend {
     pub async fn tls() -> (Self, String) {
         let made = rcgen::generate_simple_self_signed(["127.0.0.1".to_owned()]).expect("an address is a valid name");
         let key = PrivatePkcs8KeyDer::from(made.signing_key.serialize_der());
-        let config = ServerConfig::builder().with_no_client_auth();
+        let config = ServerConfig::builder_with_provider(sluice_x509::crypto_provider().into())
+            .with_safe_default_protocol_versions()
+            .expect("ring supports them")
+            .with_no_client_auth();
         let config = config.with_single_cert(vec![made.cert.der().clone()], key.into()).expect("the key is its own");
         let acceptor = TlsAcceptor::from(Arc::new(config));
         let (listener, address) = bound().await;

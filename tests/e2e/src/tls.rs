@@ -34,7 +34,7 @@ impl Authority {
     /// If key generation fails.
     #[must_use]
     pub fn new() -> Self {
-        let key = KeyPair::generate().expect("the machine has randomness");
+        let key = KeyPair::generate_for(&rcgen::PKCS_ECDSA_P256_SHA256).expect("the machine has randomness");
         let mut params = CertificateParams::default();
         params.is_ca = IsCa::Ca(BasicConstraints::Unconstrained);
         // OpenSSL treats a certificate as self-signed if its subject equals its issuer, so the CA needs a distinct name.
@@ -54,7 +54,7 @@ impl Authority {
     /// # Panics
     /// When the files cannot be written.
     pub fn issue(&self, name: &str, certificate: &Path, key: &Path) {
-        let made = KeyPair::generate().expect("the machine has randomness");
+        let made = KeyPair::generate_for(&rcgen::PKCS_ECDSA_P256_SHA256).expect("the machine has randomness");
         let params = CertificateParams::new(vec![name.to_owned()]).expect("the names of tests are valid");
         let signed = params.signed_by(&made, &self.issuer).expect("an authority signs");
         std::fs::write(certificate, signed.pem()).expect("the folder of a test is writable");
@@ -70,7 +70,11 @@ impl Authority {
         let mut roots = RootCertStore::empty();
         let own = CertificateDer::from_pem_slice(self.pem.as_bytes()).expect("rcgen writes PEM");
         roots.add(own).expect("an authority may be trusted");
-        let mut config = ClientConfig::builder().with_root_certificates(roots).with_no_client_auth();
+        let mut config = ClientConfig::builder_with_provider(sluice_x509::crypto_provider().into())
+            .with_safe_default_protocol_versions()
+            .expect("ring supports them")
+            .with_root_certificates(roots)
+            .with_no_client_auth();
         config.alpn_protocols = alpn.iter().map(|name| name.as_bytes().to_vec()).collect();
         Client(Arc::new(config).into())
     }

@@ -11,7 +11,7 @@ use std::{
 use bytes::Bytes;
 use futures_util::{StreamExt as _, stream};
 use http::{Request, Response};
-use rustls::{ClientConfig, RootCertStore, crypto::ring::default_provider};
+use rustls::{ClientConfig, RootCertStore};
 use sluice_compile::Signing;
 use sluice_http_client::{ByteStream, HttpClient};
 use sluice_sign::{Signer, Unsigned};
@@ -164,7 +164,7 @@ async fn clients() -> (HttpClient, Signer) {
     let certificates = tokio::task::spawn_blocking(|| rustls_native_certs::load_native_certs().certs).await;
     let mut roots = RootCertStore::empty();
     roots.add_parsable_certificates(certificates.unwrap_or_default());
-    let tls = ClientConfig::builder_with_provider(Arc::new(default_provider()))
+    let tls = ClientConfig::builder_with_provider(Arc::new(sluice_x509::crypto_provider()))
         .with_safe_default_protocol_versions()
         .expect("ring supports the default TLS versions")
         .with_root_certificates(roots)

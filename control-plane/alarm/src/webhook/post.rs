@@ -4,7 +4,7 @@ use std::{sync::Arc, time::Duration};
 
 use bytes::Bytes;
 use http::{Request, header};
-use rustls::{ClientConfig, RootCertStore, crypto::ring::default_provider};
+use rustls::{ClientConfig, RootCertStore};
 use sluice_http_client::HttpClient;
 use tokio::time::timeout;
 use tracing::warn;
@@ -30,7 +30,7 @@ impl Client {
                 "no CA certificates found on this system; webhooks to https URLs will fail"
             );
         }
-        let tls = ClientConfig::builder_with_provider(Arc::new(default_provider()))
+        let tls = ClientConfig::builder_with_provider(Arc::new(sluice_x509::crypto_provider()))
             .with_safe_default_protocol_versions()
             .expect("ring has the default versions of TLS")
             .with_root_certificates(roots)

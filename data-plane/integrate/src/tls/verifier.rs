@@ -45,7 +45,7 @@ pub(super) struct Verifier {
 
 impl Verifier {
     pub(super) fn new(checks: Checks) -> Arc<Self> {
-        let algorithms = rustls::crypto::ring::default_provider().signature_verification_algorithms;
+        let algorithms = sluice_x509::crypto_provider().signature_verification_algorithms;
         Arc::new(Self { algorithms, checks })
     }
 }

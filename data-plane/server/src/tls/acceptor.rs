@@ -147,7 +147,7 @@ impl NameSettings {
     }
 
     fn provider(&self) -> CryptoProvider {
-        let mut provider = ring::default_provider();
+        let mut provider = sluice_x509::crypto_provider();
         if let Some(min_version) = self.min_version {
             provider.cipher_suites.retain(|suite| CipherSuite(suite.suite().into()).is_allowed(min_version));
         }

@@ -6,7 +6,6 @@ use rcgen::{CertificateParams, CustomExtension, KeyPair};
 use ring::digest::{SHA256, digest};
 use rustls::{
     ServerConfig,
-    crypto::ring::default_provider,
     server::{ClientHello, NoServerSessionStorage},
     sign::SingleCertAndKey,
 };
@@ -29,10 +28,10 @@ fn config(name: &str, key_authorization: &str) -> Result<ServerConfig, Box<dyn E
     let mut params = CertificateParams::new([name.to_owned()])?;
     let proof = digest(&SHA256, key_authorization.as_bytes());
     params.custom_extensions = vec![CustomExtension::new_acme_identifier(proof.as_ref())];
-    let key = KeyPair::generate()?;
+    let key = KeyPair::generate_for(&rcgen::PKCS_ECDSA_P256_SHA256)?;
     // rustls's `with_single_cert` would reject the critical extension.
     let certified = sluice_x509::certified_key(&params.self_signed(&key)?.pem(), "", &key.serialize_pem())?;
-    let mut config = ServerConfig::builder_with_provider(Arc::new(default_provider()))
+    let mut config = ServerConfig::builder_with_provider(Arc::new(sluice_x509::crypto_provider()))
         .with_safe_default_protocol_versions()?
         .with_no_client_auth()
         .with_cert_resolver(Arc::new(SingleCertAndKey::from(certified)));

@@ -139,7 +139,8 @@ mod tests {
 
     /// Returns a trust store and a client certificate chain that it trusts. The chain expires at the start of 2100.
     fn issued(common_name: &str) -> (CompiledTrustStore, ClientChain) {
-        let (key, mut authority) = (KeyPair::generate().unwrap(), CertificateParams::default());
+        let (key, mut authority) =
+            (KeyPair::generate_for(&rcgen::PKCS_ECDSA_P256_SHA256).unwrap(), CertificateParams::default());
         authority.is_ca = IsCa::Ca(BasicConstraints::Unconstrained);
         let store = CompiledTrustStore::new("partners", authority.self_signed(&key).unwrap().pem(), String::new());
         let mut client = CertificateParams::new(["client.test".to_owned()]).unwrap();
@@ -147,7 +148,9 @@ mod tests {
         client.distinguished_name.push(DnType::OrganizationName, "Example, Inc.");
         client.distinguished_name.push(DnType::CommonName, common_name);
         (client.serial_number, client.not_after) = (Some(4096.into()), date_time_ymd(2100, 1, 1));
-        let client = client.signed_by(&KeyPair::generate().unwrap(), &Issuer::new(authority, key)).unwrap();
+        let client = client
+            .signed_by(&KeyPair::generate_for(&rcgen::PKCS_ECDSA_P256_SHA256).unwrap(), &Issuer::new(authority, key))
+            .unwrap();
         (store, ClientChain::new(&[client.der().clone()], None).unwrap())
     }
 

@@ -7,7 +7,7 @@
 
 use std::{os::unix::fs::MetadataExt as _, path::Path, sync::Arc, time::Duration};
 
-use rustls::crypto::{CryptoProvider, ring};
+use rustls::crypto::CryptoProvider;
 use sluice_telemetry::{Counter, Gauge, Metrics, metric};
 use tokio_util::sync::CancellationToken;
 use tracing::{info, warn};
@@ -64,7 +64,7 @@ impl Files {
         directory: Arc<SniResolver>,
         metrics: &Metrics,
     ) -> Result<Self, CertificateFailure> {
-        let provider = ring::default_provider();
+        let provider = sluice_x509::crypto_provider();
         let open = |pair: Pair| {
             let traces = pair.traces();
             let certificate = pair.read(&provider)?;
@@ -172,7 +172,7 @@ mod tests {
 
         /// Generates a certificate for `name` and its key, both as PEM.
         fn made(name: &str) -> (String, String) {
-            let key = KeyPair::generate().unwrap();
+            let key = KeyPair::generate_for(&rcgen::PKCS_ECDSA_P256_SHA256).unwrap();
             let made = CertificateParams::new(vec![name.to_owned()]).unwrap().self_signed(&key).unwrap();
             (made.pem(), key.serialize_pem())
         }
@@ -267,11 +267,11 @@ mod tests {
         ];
         for (texts, expected, file) in cases {
             folder.write(&texts);
-            let said = folder.pair().read(&ring::default_provider()).unwrap_err().to_string();
+            let said = folder.pair().read(&sluice_x509::crypto_provider()).unwrap_err().to_string();
             assert!(said.contains(expected) && said.contains(file) && !said.contains("secret"), "{said}");
         }
         fs::remove_file(folder.pair().certificate).unwrap();
-        let said = folder.pair().read(&ring::default_provider()).unwrap_err().to_string();
+        let said = folder.pair().read(&sluice_x509::crypto_provider()).unwrap_err().to_string();
         assert!(said.starts_with("cannot read ") && said.contains("tls.crt"), "{said}");
     }
 }

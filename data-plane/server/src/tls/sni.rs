@@ -63,7 +63,6 @@ impl ResolvesServerCert for SniResolver {
 
 #[cfg(test)]
 mod tests {
-    use rustls::crypto::ring;
 
     use super::*;
     use crate::tls::certificate::Pair;
@@ -77,7 +76,7 @@ mod tests {
         let pair = Pair { certificate: folder.path().join("tls.crt"), key: folder.path().join("tls.key") };
         std::fs::write(&pair.certificate, made.pem()).unwrap();
         std::fs::write(&pair.key, key.serialize_pem()).unwrap();
-        pair.read(&ring::default_provider()).unwrap()
+        pair.read(&sluice_x509::crypto_provider()).unwrap()
     }
 
     #[test]

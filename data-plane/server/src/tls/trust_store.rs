@@ -15,7 +15,7 @@ use std::{
 use rustls::{
     CertificateError, DigitallySignedStruct, DistinguishedName, Error, OtherError, RootCertStore, SignatureScheme,
     client::danger::HandshakeSignatureValid,
-    crypto::{WebPkiSupportedAlgorithms, ring, verify_tls12_signature, verify_tls13_signature_with_raw_key},
+    crypto::{WebPkiSupportedAlgorithms, verify_tls12_signature, verify_tls13_signature_with_raw_key},
     pki_types::{CertificateDer, SignatureVerificationAlgorithm, TrustAnchor, UnixTime},
     server::danger::{ClientCertVerified, ClientCertVerifier},
 };
@@ -29,7 +29,7 @@ use x509_parser::{certificate::X509Certificate, x509::X509Version};
 const HINT_BYTES_MAX: usize = 16 * 1024;
 
 static ALGORITHMS: LazyLock<WebPkiSupportedAlgorithms> =
-    LazyLock::new(|| ring::default_provider().signature_verification_algorithms);
+    LazyLock::new(|| sluice_x509::crypto_provider().signature_verification_algorithms);
 
 /// A parsed trust store. The default trusts no client.
 #[derive(Debug, Default)]

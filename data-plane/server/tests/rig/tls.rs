@@ -8,7 +8,6 @@ use std::sync::Arc;
 
 use rcgen::{CertificateParams, KeyPair};
 use rustls::client::WebPkiServerVerifier;
-use rustls::crypto::ring;
 use rustls::pki_types::ServerName;
 use rustls::{ClientConfig, ClientConnection, RootCertStore, StreamOwned, SupportedProtocolVersion};
 
@@ -33,7 +32,7 @@ impl Certificates {
 
     /// Overwrites the certificate for `name` with a new one.
     pub(crate) fn renew(&self, name: &str) {
-        let key = KeyPair::generate().unwrap();
+        let key = KeyPair::generate_for(&rcgen::PKCS_ECDSA_P256_SHA256).unwrap();
         let certificate = CertificateParams::new(vec![name.to_owned()]).unwrap().self_signed(&key).unwrap();
         fs::write(self.certificate(name), certificate.pem()).unwrap();
         fs::write(self.key(name), key.serialize_pem()).unwrap();
@@ -60,7 +59,7 @@ impl Certificates {
             let pem = fs::read(self.certificate(name)).unwrap();
             roots.add(rustls::pki_types::pem::PemObject::from_pem_slice(&pem).unwrap()).unwrap();
         }
-        let provider = Arc::new(ring::default_provider());
+        let provider = Arc::new(sluice_x509::crypto_provider());
         let verifier = WebPkiServerVerifier::builder_with_provider(Arc::new(roots), Arc::clone(&provider)).build();
         let builder = ClientConfig::builder_with_provider(provider).with_protocol_versions(versions).unwrap();
         let mut config = builder.with_webpki_verifier(verifier.unwrap()).with_no_client_auth();

@@ -11,7 +11,7 @@ use std::{
 use bytes::Bytes;
 use http::{Method, Request, header};
 use percent_encoding::{NON_ALPHANUMERIC, utf8_percent_encode};
-use rustls::{ClientConfig, RootCertStore, crypto::ring::default_provider};
+use rustls::{ClientConfig, RootCertStore};
 use serde_json::{Value, json};
 use sluice_cloudformation::transforms;
 use sluice_http_client::HttpClient;
@@ -224,7 +224,8 @@ async fn is_running(session: &Session, name: &str) -> Result<bool, CliError> {
 /// Sends a request to the management port, which accepts any signature. The inner error is the message of a rejection.
 async fn call(scratch: &Scratch, service: &str, path: &str, body: Vec<u8>) -> Result<Result<(), String>, CliError> {
     let failed = |error: &dyn std::fmt::Display| CliError::failed(format!("the temporary node failed: {error}"));
-    let tls = ClientConfig::builder_with_provider(Arc::new(default_provider())).with_safe_default_protocol_versions();
+    let tls = ClientConfig::builder_with_provider(Arc::new(sluice_x509::crypto_provider()))
+        .with_safe_default_protocol_versions();
     let tls = tls.map_err(|error| failed(&error))?.with_root_certificates(RootCertStore::empty()).with_no_client_auth();
     let scope = format!("Credential={NAME}/20200101/us-east-1/{service}/aws4_request");
     let request = Request::builder()

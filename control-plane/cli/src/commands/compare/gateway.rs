@@ -9,7 +9,7 @@ use hyper_util::rt::TokioIo;
 use reqsign_aws_v4::{Credential, DefaultCredentialProvider, PercentEncodingMode, RequestSigner};
 use reqsign_core::Signer;
 use ring::digest::{SHA256, digest};
-use rustls::{ClientConfig, RootCertStore, crypto::ring::default_provider, pki_types::ServerName};
+use rustls::{ClientConfig, RootCertStore, pki_types::ServerName};
 use tokio::{
     io::{AsyncRead, AsyncWrite},
     net::TcpStream,
@@ -49,8 +49,8 @@ pub(super) fn tls_config(ca_file: Option<&Path>) -> Result<Arc<ClientConfig>, Cl
         }
     }
     roots.add_parsable_certificates(rustls_native_certs::load_native_certs().certs);
-    let builder =
-        ClientConfig::builder_with_provider(Arc::new(default_provider())).with_safe_default_protocol_versions();
+    let builder = ClientConfig::builder_with_provider(Arc::new(sluice_x509::crypto_provider()))
+        .with_safe_default_protocol_versions();
     let builder = builder.expect("ring supports the default TLS versions");
     Ok(Arc::new(builder.with_root_certificates(roots).with_no_client_auth()))
 }

@@ -17,7 +17,7 @@ use percent_encoding::{AsciiSet, NON_ALPHANUMERIC, utf8_percent_encode};
 use reqsign_aws_v4::{Credential, DefaultCredentialProvider, PercentEncodingMode, RequestSigner, SharedConfig};
 use reqsign_core::{CommandExecute, CommandOutput, Signer};
 use ring::digest::{SHA256, digest};
-use rustls::{ClientConfig, RootCertStore, crypto::ring::default_provider};
+use rustls::{ClientConfig, RootCertStore};
 use serde_json::Value;
 use sluice_http_client::HttpClient;
 use sluice_model::aws_account::{dns_suffix, partition_of};
@@ -356,7 +356,7 @@ pub(crate) fn tls_config() -> Result<ClientConfig, CliError> {
     } else {
         roots.add_parsable_certificates(rustls_native_certs::load_native_certs().certs);
     }
-    Ok(ClientConfig::builder_with_provider(Arc::new(default_provider()))
+    Ok(ClientConfig::builder_with_provider(Arc::new(sluice_x509::crypto_provider()))
         .with_safe_default_protocol_versions()
         .expect("ring supports the default TLS versions")
         .with_root_certificates(roots)
