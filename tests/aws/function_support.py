@@ -9,7 +9,7 @@ import sys
 from pathlib import Path
 
 import pytest
-from harness import ACCOUNT, SLUICE, archive
+from harness import ACCOUNT, SLUICE, archive, eventually
 
 EXAMPLES = Path(__file__).parents[2] / "deploy/examples"
 
@@ -64,3 +64,12 @@ def loopback_only(test):
             pytest.skip("skipped in the network namespace")
 
     return run_in_namespace
+
+
+def wait_for_status(client, expected, **target):
+    def read():
+        config = client.get_provisioned_concurrency_config(**target)
+        assert config["Status"] == expected, config
+        return config
+
+    return eventually(read, timeout=60)

@@ -27,6 +27,7 @@ exports.handler = async (event, context) => {
   return event.httpMethod ? { statusCode: 200, body: JSON.stringify(seen) } : seen
 }
 """
+GATEWAY = "apigateway.amazonaws.com"
 
 
 def code(mark):
@@ -83,3 +84,9 @@ def expect(cluster, api_id, status=200, method="GET", **seen):
         return response
 
     return eventually(check)
+
+
+def allow(client, arn, principal=GATEWAY, **conditions):
+    request = {"FunctionName": arn, "StatementId": unique("s")}
+    client.add_permission(**request, Action="lambda:InvokeFunction", Principal=principal, **conditions)
+    return request

@@ -1,10 +1,17 @@
 """Runs `sluice migrate aws`."""
 
+import base64
+import hashlib
 import json
 import os
 import subprocess
 
-from harness import SLUICE
+from aws_proxy import code_path
+from harness import ACCOUNT, REGION, SLUICE
+from lambda_support import (
+    code,
+    create_function,
+)
 
 
 def run(cluster, *arguments, env=None):
@@ -21,3 +28,27 @@ def migrate(cluster, url, *arguments, status=0):
     report = json.loads(done.stdout)
     effects = {item["id"]: item["effect"] for item in report["items"]}
     return effects, {(found["at"].split()[1], found["code"]) for found in report["diagnostics"]}
+
+
+class Source:
+    def __init__(self, cluster, proxy):
+        self.cluster, self.proxy = cluster, proxy
+        self.functions, self.apis = cluster.client("lambda"), cluster.client("apigateway")
+
+    def offer(self, content):
+        self.proxy.objects[code_path(base64.b64encode(hashlib.sha256(content).digest()).decode())] = content
+        return {"ZipFile": content}
+
+    def create(self, mark, **members):
+        """Returns the name and ARN of a new function."""
+        created = create_function(self.functions, **{"Code": self.offer(code(mark))} | members)
+        return created["FunctionName"], created["FunctionArn"]
+
+    def allow(self, name, caller):
+        arn = f"arn:aws:execute-api:{REGION}:{ACCOUNT}:{caller}"
+        self.functions.add_permission(
+            FunctionName=name, StatementId="api", Action="lambda:InvokeFunction", Principal="apigateway.amazonaws.com", SourceArn=arn
+        )
+
+    def migrate(self, target, api_id, *arguments, status=0):
+        return migrate(target, self.proxy.url, "--api", api_id, *arguments, status=status)

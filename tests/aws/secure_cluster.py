@@ -6,7 +6,7 @@ import subprocess
 from pathlib import Path
 
 from botocore.config import Config
-from daemons import free_address
+from daemons import Node, free_address
 from harness import SLUICE, aws_session, eventually
 
 
@@ -127,3 +127,9 @@ def start_control_nodes(directory, *flags, count=1):
         for _ in range(count - 1):
             nodes.join_node()
         yield nodes
+
+
+@contextlib.contextmanager
+def start_data_node(nodes, *flags):
+    with contextlib.ExitStack() as stack:
+        yield Node(stack, nodes.directory / "data", "data", "--follow", nodes.admin_url, *flags).start().wait_until_ready()

@@ -3,9 +3,12 @@
 In a string, `${Name}` is passed to Fn::Sub, and `#` stands for a number whose change replaces every resource.
 """
 
+import re
 from dataclasses import dataclass
 
 from edge_support import header_is, rule, visibility
+
+VOLATILE = re.compile("ResponseMetadata|RevisionId|LastModified.*|last.*(Date|Time)|Last(Updated|Deployment).*|.*Timestamp|State([A-Z].*)?")
 
 
 @dataclass
@@ -259,3 +262,16 @@ CASES = {
     "StagingBucket": case("S3::Bucket", reader("s3")("list_objects_v2", Bucket="${StagingBucket}"), {"BucketName": "staging-#"}),
 }
 DEPENDS_ON = {"Deployment": ["Method"], "DeploymentV2": ["Route"]}
+
+
+def transform(value, convert):
+    if isinstance(value, dict):
+        return {key: transform(item, convert) for key, item in value.items()}
+    return [transform(item, convert) for item in value] if isinstance(value, list) else convert(value)
+
+
+def without_volatile(value):
+    if isinstance(value, dict):
+        counter = "DeploymentId" if value.get("AutoDeploy") else "Version" if "Value" in value else None
+        return {key: without_volatile(item) for key, item in value.items() if key != counter and not VOLATILE.fullmatch(key)}
+    return [without_volatile(item) for item in value] if isinstance(value, list) else value

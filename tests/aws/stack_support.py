@@ -3,7 +3,7 @@
 import json
 import uuid
 
-from harness import eventually
+from harness import error_of, eventually
 
 CAPABILITIES = ["CAPABILITY_NAMED_IAM"]
 
@@ -101,3 +101,7 @@ class Stack:
 
     def reasons(self):
         return "\n".join(f"{event['LogicalResourceId']}: {event['ResourceStatusReason']}" for event in self.events() if "ResourceStatusReason" in event)
+
+
+def rejection(stack, resources, **options):
+    return error_of(stack.client.create_change_set, **stack.arguments(resources, ChangeSetName="check", ChangeSetType="CREATE", **options))[2]

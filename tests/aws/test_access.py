@@ -4,17 +4,11 @@ import json
 import os
 
 import pytest
+from access_support import ALLOW_ALL, TRUST, denial
 from harness import ACCOUNT, archive, error_of, eventually
 from secure_cluster import start_control_nodes
 
 DENIED = (403, "AccessDeniedException")
-ALLOW_ALL = {"Effect": "Allow", "Action": "*", "Resource": "*"}
-TRUST = json.dumps(
-    {
-        "Version": "2012-10-17",
-        "Statement": [{"Effect": "Allow", "Principal": {"AWS": "*"}, "Action": "sts:AssumeRole"}],
-    }
-)
 # A read of each service, and its IAM action.
 READS = [
     ("apigateway", "get_rest_apis", "apigateway:GET"),
@@ -41,13 +35,6 @@ def admin(nodes):
 def deployer(nodes):
     """The token file of an operator."""
     return nodes.create_operator("dora", "deployer")
-
-
-def denial(operation, **arguments):
-    """Returns the message of a call that must be denied."""
-    status, code, message = error_of(operation, **arguments)
-    assert status in (400, 403) and code in ("AccessDenied", "AccessDeniedException"), (status, code, message)
-    return message
 
 
 def audited(nodes, key, outcome):

@@ -5,31 +5,28 @@ import json
 from urllib.parse import quote
 
 import pytest
+from access_support import (
+    ALLOW_ALL,
+    ARN,
+    FUNCTION,
+    ROLE,
+    TRUST,
+    allow,
+    assert_denied,
+    clients,
+    denial,
+    deny,
+    replace,
+)
 from edge_support import deploy, routing_rule
 from harness import ACCOUNT
-from lambda_support import definition, unique, uri
+from lambda_support import definition, uri
 from secure_cluster import start_control_nodes
-from test_access import ALLOW_ALL, TRUST, denial
 from tls_support import Identity, new_domain_name
 
-ARN = "arn:aws:apigateway:eu-west-1::"
-ROLE = f"arn:aws:iam::{ACCOUNT}:role/"
 VARIABLE_ROLE = ROLE + "team-${stageVariables.r}"
-FUNCTION = f"arn:aws:lambda:us-east-1:{ACCOUNT}:function:orders"
 METHODS = [f"apigateway:{method}" for method in ("GET", "POST", "PUT", "PATCH", "DELETE")]
 PAYROLL = {"r": "x/payroll"}
-
-
-def allow(action, resource="*"):
-    return {"Effect": "Allow", "Action": action, "Resource": resource}
-
-
-def deny(action, resource="*"):
-    return {"Effect": "Deny", "Action": action, "Resource": resource}
-
-
-def replace(path, value):
-    return {"patchOperations": [{"op": "replace", "path": path, "value": value}]}
 
 
 @pytest.fixture(scope="module")
@@ -41,20 +38,9 @@ def nodes(tmp_path_factory):
         yield running
 
 
-def clients(nodes, *statements):
-    """Returns clients of both API versions for a new deployer with these policy statements."""
-    key = nodes.create_user(unique("user"), "deployer", statements)
-    return nodes.client("apigateway", key), nodes.client("apigatewayv2", key)
-
-
 @pytest.fixture(scope="module")
 def owner(nodes):
     return clients(nodes)
-
-
-def assert_denied(text, *calls):
-    for operation, arguments in calls:
-        assert text in denial(operation, **arguments), (operation, arguments)
 
 
 @pytest.mark.parametrize("statement", [allow(METHODS), deny("apigateway:UpdateRestApiPolicy", ARN + "/restapis/*")])

@@ -4,20 +4,14 @@ import json
 import subprocess
 from pathlib import Path
 
+from access_support import ALLOW_ALL, denial, statement
 from harness import eventually, request, start_cluster
-from lambda_support import create_function, definition, deploy, expect
-from secure_cluster import start_control_nodes
+from lambda_support import allow, create_function, definition, deploy, expect
+from secure_cluster import start_control_nodes, start_data_node
 from signing_support import deploy_iam_api, signed_status
-from test_access import ALLOW_ALL, denial
-from test_function_hosts import start_data_node
-from test_lambda_gateway import allow
 
 OWN, FOREIGN = "123456789012", "111111111111"
 MERGED = "policy-accounts-merged"
-
-
-def statement(effect, path, principal="*", **elements):
-    return {"Effect": effect, "Principal": {"AWS": principal}, "Action": "*", "Resource": f"execute-api:/*/GET/{path}", **elements}
 
 
 def trust(principal):

@@ -3,11 +3,7 @@
 import json
 
 import pytest
-from edge_support import deploy
-from files_support import failure
-from lambda_support import definition
-from secure_cluster import start_control_nodes
-from test_access_effects import (
+from access_support import (
     ARN,
     FUNCTION,
     ROLE,
@@ -17,6 +13,10 @@ from test_access_effects import (
     deny,
     replace,
 )
+from edge_support import deploy
+from files_support import failure
+from lambda_support import definition
+from secure_cluster import start_control_nodes
 
 CLOSED = {"x-amazon-apigateway-policy": {"Statement": [{"Effect": "Deny", "Principal": "*", "Action": "execute-api:Invoke", "Resource": "*"}]}}
 

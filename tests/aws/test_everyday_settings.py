@@ -9,6 +9,7 @@ from files_support import document, write
 from function_support import create_function, invoke, loopback_only
 from harness import archive, aws_session, error_of, eventually, start_cluster
 from lambda_support import definition, deploy, unique
+from migrate_support import Source
 from secure_cluster import start_control_nodes
 from signing_support import deploy_iam_api, signed_status
 from stack_clients import (
@@ -18,10 +19,9 @@ from stack_clients import (
     printed_url,
 )
 from stack_resource_cases import policy
-from stack_support import Stack, failing, function, ref, resource
+from stack_support import Stack, failing, function, ref, rejection, resource
 from terraform_stack import OVERRIDES, PROVIDER_VERSIONS, find_tofu
 from terraform_stack import Stack as Terraform
-from test_migrate_functions import Source
 
 ONE = {"app.py": "def handler(*_): return 1"}
 VPC = {"SubnetIds": ["subnet-2", "subnet-1"], "SecurityGroupIds": ["sg-1"], "Ipv6AllowedForDualStack": True}
@@ -29,10 +29,6 @@ DECLARE = ("account", "set", "--data-nodes-in-vpc")
 REMEDY = "sluice account set --data-nodes-in-vpc true"
 SAM = {"Transform": "AWS::Serverless-2016-10-31"}
 EXPAND = {"Capabilities": ["CAPABILITY_IAM", "CAPABILITY_AUTO_EXPAND"]}
-
-
-def rejection(stack, resources, **options):
-    return error_of(stack.client.create_change_set, **stack.arguments(resources, ChangeSetName="check", ChangeSetType="CREATE", **options))[2]
 
 
 def sam_function(text="one", **properties):

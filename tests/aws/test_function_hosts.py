@@ -1,20 +1,12 @@
 """How changes of functions reach the data nodes, and what clients see if no data node runs functions."""
 
-import contextlib
 import json
 import signal
 import threading
 
 from harness import eventually, request
 from lambda_support import code, create_function, definition, deploy
-from secure_cluster import start_control_nodes
-from test_function_code_cluster import Node
-
-
-@contextlib.contextmanager
-def start_data_node(nodes, *flags):
-    with contextlib.ExitStack() as stack:
-        yield Node(stack, nodes.directory / "data", "data", "--follow", nodes.admin_url, *flags).start().wait_until_ready()
+from secure_cluster import start_control_nodes, start_data_node
 
 
 def test_disabled_functions_are_reported(tmp_path):

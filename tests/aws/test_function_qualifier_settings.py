@@ -4,13 +4,13 @@ import json
 
 import pytest
 from aws_proxy import aws_proxy
-from function_support import create_function, invoke
+from function_support import create_function, invoke, wait_for_status
 from harness import ACCOUNT, REGION, archive, error_of, eventually, start_cluster
 from lambda_support import definition, deploy, unique
+from migrate_support import Source
 from stack_support import Stack, function, ref, resource
 from terraform_stack import OVERRIDES, PROVIDER_VERSIONS, find_tofu
 from terraform_stack import Stack as Terraform
-from test_migrate_functions import Source
 
 HANDLER = """
 import time
@@ -38,15 +38,6 @@ def event_configs(client, name):
 def provisioned(client, name):
     configs = client.list_provisioned_concurrency_configs(FunctionName=name)["ProvisionedConcurrencyConfigs"]
     return {one["FunctionArn"].split(":")[-1]: one["RequestedProvisionedConcurrentExecutions"] for one in configs}
-
-
-def wait_for_status(client, expected, **target):
-    def read():
-        config = client.get_provisioned_concurrency_config(**target)
-        assert config["Status"] == expected, config
-        return config
-
-    return eventually(read, timeout=60)
 
 
 def test_event_invoke_configs_have_lambdas_shapes_and_errors(cluster):

@@ -6,6 +6,8 @@ import subprocess
 import pytest
 from harness import ACCOUNT, REGION, SLUICE, error_of, eventually
 from lambda_support import (
+    GATEWAY,
+    allow,
     code,
     create_function,
     definition,
@@ -14,8 +16,6 @@ from lambda_support import (
     invoke,
     unique,
 )
-
-GATEWAY = "apigateway.amazonaws.com"
 
 
 @pytest.fixture(scope="module")
@@ -32,12 +32,6 @@ def function(client):
     client.update_function_code(FunctionName=arn, ZipFile=code("three"))
     client.create_alias(FunctionName=arn, Name="live", FunctionVersion="1")
     return arn
-
-
-def allow(client, arn, principal=GATEWAY, **conditions):
-    request = {"FunctionName": arn, "StatementId": unique("s")}
-    client.add_permission(**request, Action="lambda:InvokeFunction", Principal=principal, **conditions)
-    return request
 
 
 def source(api_id, path):

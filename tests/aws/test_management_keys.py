@@ -2,12 +2,11 @@
 
 import json
 
+from access_support import ALLOW_ALL, denial
 from botocore.auth import AUTH_TYPE_MAPS, SigV4Auth
 from harness import error_of
-from secure_cluster import start_control_nodes
+from secure_cluster import start_control_nodes, start_data_node
 from signing_support import deploy_iam_api, signed_status
-from test_access import ALLOW_ALL, denial
-from test_function_hosts import start_data_node
 
 
 def create_key(nodes, user):

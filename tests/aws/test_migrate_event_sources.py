@@ -9,8 +9,7 @@ from aws_proxy import aws_proxy
 from daemons import Node
 from harness import ACCOUNT, REGION, start_cluster
 from lambda_support import definition, deploy, unique
-from migrate_support import migrate, run
-from test_migrate_functions import Source
+from migrate_support import Source, migrate, run
 
 MAPPINGS = "/2015-03-31/event-source-mappings"
 

@@ -1,13 +1,11 @@
 """`sluice migrate aws` for functions and layers. A second Sluice stands in for AWS, and its proxy serves the archives."""
 
-import base64
-import hashlib
 import urllib.parse
 
 import boto3
 import pytest
-from aws_proxy import aws_proxy, code_path
-from harness import ACCOUNT, REGION, archive, start_cluster
+from aws_proxy import aws_proxy
+from harness import REGION, archive, start_cluster
 from lambda_support import (
     ROLE,
     code,
@@ -18,31 +16,7 @@ from lambda_support import (
     invoke,
     unique,
 )
-from migrate_support import migrate, run
-
-
-class Source:
-    def __init__(self, cluster, proxy):
-        self.cluster, self.proxy = cluster, proxy
-        self.functions, self.apis = cluster.client("lambda"), cluster.client("apigateway")
-
-    def offer(self, content):
-        self.proxy.objects[code_path(base64.b64encode(hashlib.sha256(content).digest()).decode())] = content
-        return {"ZipFile": content}
-
-    def create(self, mark, **members):
-        """Returns the name and ARN of a new function."""
-        created = create_function(self.functions, **{"Code": self.offer(code(mark))} | members)
-        return created["FunctionName"], created["FunctionArn"]
-
-    def allow(self, name, caller):
-        arn = f"arn:aws:execute-api:{REGION}:{ACCOUNT}:{caller}"
-        self.functions.add_permission(
-            FunctionName=name, StatementId="api", Action="lambda:InvokeFunction", Principal="apigateway.amazonaws.com", SourceArn=arn
-        )
-
-    def migrate(self, target, api_id, *arguments, status=0):
-        return migrate(target, self.proxy.url, "--api", api_id, *arguments, status=status)
+from migrate_support import Source, run
 
 
 @pytest.fixture(scope="module")

@@ -22,9 +22,8 @@ from lambda_support import (
     unique,
     uri,
 )
-from migrate_support import migrate, run
+from migrate_support import Source, migrate, run
 from production_cluster import manual_commands
-from test_migrate_functions import Source
 from websockets.sync.client import connect
 
 REMOTE = ("--functions", "remote")

@@ -2,12 +2,10 @@
 
 import json
 
+from access_support import replace, statement
 from edge_support import routing_rule
 from harness import request
-from lambda_support import create_function, definition, deploy, expect
-from test_access_effects import replace
-from test_accounts import statement
-from test_lambda_gateway import allow
+from lambda_support import allow, create_function, definition, deploy, expect
 from tls_support import new_domain_name
 
 

@@ -4,15 +4,13 @@ import re
 
 import pytest
 from botocore import UNSIGNED
+from custom_resource_support import Provider, custom
+from function_support import wait_for_status
 from harness import error_of, eventually
 from lambda_support import unique
 from production_cluster import ProductionCluster
-from secure_cluster import start_control_nodes
-from stack_support import Stack, function, ref, resource
-from test_custom_resources import Provider, custom
-from test_everyday_settings import rejection
-from test_function_hosts import start_data_node
-from test_function_qualifier_settings import wait_for_status
+from secure_cluster import start_control_nodes, start_data_node
+from stack_support import Stack, function, ref, rejection, resource
 
 PYTHON = """
 import cfnresponse, os

@@ -1,10 +1,10 @@
 """Calls about a stack's parameter or staging bucket never reach the outside service."""
 
 import pytest
+from function_caller import Caller, create_parameters
 from harness import ACCOUNT, aws_session, error_of
 from lambda_support import unique
 from stack_support import Stack, resource
-from test_function_calls import Caller, create_parameters
 
 AWS_MANAGED = "arn:aws:iam::aws:policy/"
 

@@ -8,24 +8,18 @@ import pytest
 from botocore.exceptions import ClientError
 from harness import archive, error_of, eventually, start_cluster
 from secure_cluster import start_control_nodes
-from stack_resource_cases import CASES, DEPENDS_ON, TAGS, definition, policy
+from stack_resource_cases import (
+    CASES,
+    DEPENDS_ON,
+    TAGS,
+    definition,
+    policy,
+    transform,
+    without_volatile,
+)
 from stack_support import Stack, failing, function, mock_api, ref, resource
 
-VOLATILE = re.compile("ResponseMetadata|RevisionId|LastModified.*|last.*(Date|Time)|Last(Updated|Deployment).*|.*Timestamp|State([A-Z].*)?")
 TRUST = {"AssumeRolePolicyDocument": policy("sts:AssumeRole", Principal={"Service": "lambda.amazonaws.com"})}
-
-
-def transform(value, convert):
-    if isinstance(value, dict):
-        return {key: transform(item, convert) for key, item in value.items()}
-    return [transform(item, convert) for item in value] if isinstance(value, list) else convert(value)
-
-
-def without_volatile(value):
-    if isinstance(value, dict):
-        counter = "DeploymentId" if value.get("AutoDeploy") else "Version" if "Value" in value else None
-        return {key: without_volatile(item) for key, item in value.items() if key != counter and not VOLATILE.fullmatch(key)}
-    return [without_volatile(item) for item in value] if isinstance(value, list) else value
 
 
 class AllTypes:

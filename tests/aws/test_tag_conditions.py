@@ -3,11 +3,11 @@
 import json
 
 import pytest
+from access_support import TRUST, denial
 from harness import ACCOUNT, REGION
 from lambda_support import create_function, definition, unique
 from secure_cluster import start_control_nodes
 from stack_support import Stack, resource
-from test_access import TRUST, denial
 from tls_support import Identity
 
 ARN = f"arn:aws:apigateway:{REGION}::"

@@ -16,8 +16,8 @@ from stack_clients import (
     expect_message,
     printed_url,
 )
+from terraform_example import check_created, check_destroyed, example
 from terraform_stack import PROVIDER_VERSIONS, find_tofu
-from test_terraform import check_created, check_destroyed, example
 
 pytestmark = pytest.mark.slow
 

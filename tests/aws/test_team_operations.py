@@ -14,10 +14,9 @@ from botocore.exceptions import ClientError
 from deployed import backend
 from harness import eventually, request
 from secure_cluster import start_control_nodes
-from stack_resource_cases import BACKEND, CASES, DEPENDS_ON
+from stack_resource_cases import BACKEND, CASES, DEPENDS_ON, transform, without_volatile
 from stack_support import Stack, api_keys, resource
 from team_operation_arguments import CODE, MEMBERS, OVERRIDES, TRUST, arguments
-from test_stack_resources import transform, without_volatile
 from tls_support import Identity
 
 pytestmark = pytest.mark.slow
