@@ -104,15 +104,28 @@ nextest() {
         grep --line-buffered -vP '^ +(Summary \[|PASS \[.*?\] \( *\d*(?<!00|25|50|75)/)' || record_failure $? 4
 }
 
-# Runs pytest with the given arguments, in which files are relative to tests/aws or to the repository.
+# Prints an argument of pytest. A file may be relative to tests/aws or to the repository, or lack its directory.
+pytest_argument() {
+    local argument=${1#tests/aws/} paths
+    paths=(tests/aws/*/"${argument%%::*}")
+    if [[ "$argument" == test_* && -f "${paths[0]}" ]]; then
+        argument="$(basename "${paths[0]%/*}")/$argument"
+    fi
+    printf '%s\n' "$argument"
+}
+
+# Runs pytest with the given arguments.
 pytest() {
-    local run tier_flags=(--skip-slow --timeout 600)
+    local run argument arguments=() tier_flags=(--skip-slow --timeout 600)
+    for argument in "$@"; do
+        arguments+=("$(pytest_argument "$argument")")
+    done
     run=$(mktemp "$results/clients-XXXX")
     [ "$tier" = quick ] || tier_flags=(--timeout 3600)
     (
         cd tests/aws
         SLUICE_BINARY="${TEST_PROGRAMS:-$CARGO_TARGET_DIR/debug}/sluice" python3 -B -m pytest -q --junit-xml "$run.xml" \
-            --numprocesses "$client_workers" --dist loadfile --no-loadscope-reorder "${tier_flags[@]}" "${@#tests/aws/}"
+            --numprocesses "$client_workers" --dist loadfile --no-loadscope-reorder "${tier_flags[@]}" "${arguments[@]}"
     ) || record_failure $? 5
 }
 

@@ -14,7 +14,7 @@ from http.client import HTTPConnection, HTTPSConnection
 from pathlib import Path
 
 os.environ["SLUICE_BINARY"] = str(Path(sys.argv[1]).resolve())
-sys.path.insert(0, str(Path(__file__).parents[1] / "aws"))
+sys.path.insert(0, str(Path(__file__).parents[1] / "aws/support"))
 
 from botocore.auth import SigV4Auth
 from botocore.awsrequest import AWSRequest

@@ -1,5 +1,5 @@
 // The browser's part of console.py. Every load starts with an empty cache.
-const { run, settings } = require("../aws/browser.cjs");
+const { run, settings } = require("../aws/browser/browser.cjs");
 
 run(async (page) => {
   const figures = {};

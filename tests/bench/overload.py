@@ -16,7 +16,7 @@ from concurrent.futures import ThreadPoolExecutor
 from pathlib import Path
 
 os.environ["SLUICE_BINARY"] = str(Path(sys.argv[1]).resolve())
-sys.path.insert(0, str(Path(__file__).parents[1] / "aws"))
+sys.path.insert(0, str(Path(__file__).parents[1] / "aws/support"))
 
 from availability_support import start_deployment
 from ownership_support import MOCK

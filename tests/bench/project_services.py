@@ -12,7 +12,7 @@ import sys
 import uuid
 from pathlib import Path
 
-sys.path.insert(0, str(Path(__file__).parents[1] / "aws"))
+sys.path.insert(0, str(Path(__file__).parents[1] / "aws/support"))
 
 import boto3
 import strict_moto

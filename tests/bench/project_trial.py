@@ -12,7 +12,7 @@ import tempfile
 import time
 from pathlib import Path
 
-sys.path.insert(0, str(Path(__file__).parents[1] / "aws"))
+sys.path.insert(0, str(Path(__file__).parents[1] / "aws/support"))
 
 from botocore.auth import SigV4Auth
 from botocore.awsrequest import AWSRequest

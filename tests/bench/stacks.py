@@ -11,7 +11,7 @@ import time
 from pathlib import Path
 
 os.environ["SLUICE_BINARY"] = str(Path(sys.argv[1]).resolve())
-sys.path.insert(0, str(Path(__file__).parents[1] / "aws"))
+sys.path.insert(0, str(Path(__file__).parents[1] / "aws/support"))
 
 from daemons import free_address
 from production_cluster import start_production

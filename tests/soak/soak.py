@@ -36,11 +36,11 @@ def parse_arguments():
 
 def main():
     options = parse_arguments()
-    # The modules in tests/aws read this variable when they are imported.
+    # The modules in tests/aws/support read this variable when they are imported.
     os.environ["SLUICE_BINARY"] = str(options.sluice.resolve())
     # Functions use this interpreter too. A version manager's wrapper can take seconds to start on a busy machine.
     os.environ["PATH"] = f"{Path(sys.executable).parent}{os.pathsep}{os.environ['PATH']}"
-    sys.path.append(str(Path(__file__).resolve().parents[1] / "aws"))
+    sys.path.append(str(Path(__file__).resolve().parents[1] / "aws/support"))
     from scenario import run
 
     # Unwinding stops the nodes.

@@ -1,4 +1,4 @@
-//! Tests of the generator's limits and options. `tests/aws/test_sdks.py` builds and runs the generated code.
+//! Tests of the generator's limits and options. `tests/aws/portal/test_sdks.py` builds and runs the generated code.
 
 use serde_json::{Map, Value, json};
 

@@ -30,12 +30,12 @@ async fn every_method_that_changes_something_leaves_an_entry_that_says_what() {
         let path = method.path.trim_start_matches("/sluice.admin.v1.");
         match path.split_once('/').unwrap() {
             ("Config" | "Apis" | "Keys", _) => configure(&port, path).await,
-            // `sluice-aws` implements this service. tests/aws/test_stacks_cluster.py checks its entry.
+            // `sluice-aws` implements this service. tests/aws/stacks/test_stacks_cluster.py checks its entry.
             ("Stacks", _) => continue,
-            // These need the background tasks of every node. tests/aws/test_backup_schedule.py checks their entries.
+            // These need the background tasks of every node. tests/aws/cluster/test_backup_schedule.py checks their entries.
             ("BackupSchedules", _) => continue,
             ("Operators", _) => keep_operators(&port, path).await,
-            // tests/aws/test_team_transfer.py checks these entries.
+            // tests/aws/teams/test_team_transfer.py checks these entries.
             ("Teams", _) => continue,
             ("Grants", _) => grant(&port, path).await,
             ("Backups", _) => keep_backups(&port, path).await,
@@ -46,7 +46,7 @@ async fn every_method_that_changes_something_leaves_an_entry_that_says_what() {
                 drop(port.done(path, &[request]).await);
             }
             ("Functions", _) => invoke(&port, path).await,
-            // This service needs `sluice-alarm`. tests/aws/test_console_monitoring.py checks its entry.
+            // This service needs `sluice-alarm`. tests/aws/console/test_console_monitoring.py checks its entry.
             ("AlarmWebhooks", _) => continue,
             ("Iam", _) => assume(&port, path).await,
             _ => keep_members(&port, path).await,

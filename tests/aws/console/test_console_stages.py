@@ -2,16 +2,16 @@
 
 import json
 import re
-from pathlib import Path
 
 import pytest
 from browser_support import run_in_browser
 from deployed import add_route, backend, function_uri
 from harness import eventually
 from monitoring_support import unique
+from paths import ROOT
 from rollout_support import SECRET, deploy_api, start_server, wait_for_event
 
-MODEL = Path(__file__).parents[2] / "proto/sluice/model/v1"
+MODEL = ROOT / "proto/sluice/model/v1"
 FIELD = re.compile(r"((?: *//.*\n)*) *(?:optional |repeated )?(?:map<string, (\w+)>|(\w+)) (\w+) = \d+;")
 SCALARS = {"bool": "true", "int32": "10", "int64": "10", "double": "2", "string": "example"}
 # Values for the settings that reject the one of their type.

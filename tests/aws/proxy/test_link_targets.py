@@ -7,7 +7,6 @@ import subprocess
 import sys
 import threading
 from http.server import BaseHTTPRequestHandler, ThreadingHTTPServer
-from pathlib import Path
 
 import boto3
 import pytest
@@ -16,6 +15,7 @@ from deployed import add_route
 from harness import ACCOUNT, REGION, SLUICE, eventually, start_cluster
 from http_api_support import HttpApi
 from lambda_support import unique
+from paths import SUPPORT
 from streaming_support import Api
 from terraform_stack import OVERRIDES, PROVIDER_VERSIONS, Stack, find_tofu
 
@@ -241,7 +241,7 @@ def test_links_follow_the_pods_of_a_headless_service(tmp_path):
     unshare = ["unshare", "--net", "--mount", "--propagation", "private"]
     if subprocess.run([*unshare, "true"], capture_output=True, check=False).returncode != 0:
         pytest.skip("network and mount namespaces need root")
-    command = [*unshare, sys.executable, "-B", Path(__file__).with_name("headless_service.py"), tmp_path]
+    command = [*unshare, sys.executable, "-B", SUPPORT / "headless_service.py", tmp_path]
     done = subprocess.run(command, env=os.environ | {"SLUICE_BINARY": SLUICE}, capture_output=True, text=True, timeout=180, check=False)
     assert done.returncode == 0, done.stderr
 

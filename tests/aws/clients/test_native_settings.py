@@ -5,10 +5,10 @@ The settings come from the schema: a field is native if its comment says so, or 
 
 import json
 import re
-from pathlib import Path
 
 import pytest
 from files_support import write
+from paths import ROOT
 from rollout_support import SECRET
 from stack_support import Stack, ref, resource
 
@@ -64,7 +64,7 @@ def native_fields(cluster):
     """Returns the root message and the name of each native field."""
     models = [cluster.client(name).meta.service_model for name in ("apigateway", "apigatewayv2", "lambda", "cloudwatch")]
     in_aws = {member.lower() for model in models for shape in model.shape_names for member in getattr(model.shape_for(shape), "members", ())}
-    schema = "".join(path.read_text() for path in (Path(__file__).parents[2] / "proto/sluice/model/v1").glob("*.proto"))
+    schema = "".join(path.read_text() for path in (ROOT / "proto/sluice/model/v1").glob("*.proto"))
     field = re.compile(r"((?:  //.*\n)*)  (?:optional |repeated )?(?:map<\w+, )?(\w+)>? (\w+) = ")
     messages = {name: field.findall(body) for name, body in re.findall(r"^message (\w+) \{\n(.*?)^}", schema, re.DOTALL | re.MULTILINE)}
 

@@ -373,7 +373,7 @@ async function manage(ui) {
   await ui.submit("Import CSV", {}, "1 created");
 
   await ui.open("apis", "Import OpenAPI");
-  await ui.field("File").setInputFiles(`${__dirname}/../../deploy/pets.yaml`);
+  await ui.field("File").setInputFiles(`${__dirname}/../../../deploy/pets.yaml`);
   await ui.submit("Import", { Name: "imported", "Backend URL": settings.gateway }, "Imported");
   const download = ui.page.waitForEvent("download");
   await ui.act("Export");

@@ -4,13 +4,11 @@ import json
 import re
 import subprocess
 from html import unescape
-from pathlib import Path
 
 import pytest
 from browser_support import require_node, run_in_browser
 from harness import request
-
-ROOT = Path(__file__).resolve().parents[2]
+from paths import ROOT
 
 
 def write_manual(*arguments, cwd):

@@ -2,11 +2,11 @@
 
 import json
 import subprocess
-from pathlib import Path
 
 from access_support import ALLOW_ALL, denial, statement
 from harness import eventually, request, start_cluster
 from lambda_support import allow, create_function, definition, deploy, expect
+from paths import ROOT
 from secure_cluster import start_control_nodes, start_data_node
 from signing_support import deploy_iam_api, signed_status
 
@@ -104,7 +104,7 @@ def test_only_an_admin_changes_the_rule(tmp_path):
 
 
 def test_an_older_backup_stays_merged_until_an_admin_switches(tmp_path):
-    subprocess.run(["tar", "-xf", Path(__file__).parent / "../data/release-0.1.0/files.tar.gz", "-C", tmp_path], check=True)
+    subprocess.run(["tar", "-xf", ROOT / "tests/data/release-0.1.0/files.tar.gz", "-C", tmp_path], check=True)
     with start_control_nodes(tmp_path, "--plaintext") as nodes:
         nodes.cli("cluster", "restore", tmp_path / "backup", "--cluster-key-file", tmp_path / "control/cluster.key", "--yes")
         assert "foreignAccounts" not in nodes.cli("account", "set", "--account-id", OWN)

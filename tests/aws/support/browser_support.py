@@ -3,9 +3,9 @@
 import json
 import shutil
 import subprocess
-from pathlib import Path
 
 import pytest
+from paths import BROWSER_SCRIPTS
 
 
 def require_node(*packages):
@@ -18,7 +18,7 @@ def run_in_browser(script, **settings):
     """Runs a script that uses browser.cjs, and returns the JSON that it prints."""
     require_node("playwright-core", "axe-core")
     chromium = shutil.which("chromium") or pytest.skip("Chromium is not installed; tests/run.sh installs it")
-    command = ["nice", "node", Path(__file__).parent / script, json.dumps({"chromium": chromium, **settings})]
+    command = ["nice", "node", BROWSER_SCRIPTS / script, json.dumps({"chromium": chromium, **settings})]
     done = subprocess.run(command, capture_output=True, text=True, timeout=500, check=False)
     assert done.returncode == 0, done.stdout + done.stderr
     return json.loads(done.stdout or "null")

@@ -1,17 +1,17 @@
 """The descriptions, types, examples and security schemes of an imported file, in portals and SDKs."""
 
 import json
-from pathlib import Path
 
 import pytest
 import yaml
 from lambda_support import unique
+from paths import ROOT
 
 pytest.importorskip("joserfc")
 from portal_support import LIBRARY, PRIVATE, import_api, publish, run_cli, start_backend
 from sdk_support import build, run
 
-DATA = Path(__file__).parents[1] / "data"
+DATA = ROOT / "tests/data"
 
 
 def with_integrations():

@@ -6,13 +6,12 @@ import re
 import shlex
 import shutil
 import subprocess
-from pathlib import Path
 
 import pytest
 from deployed import function_uri, patch
 from harness import ACCOUNT, REGION, archive, eventually, start_cluster
+from paths import ROOT
 
-ROOT = Path(__file__).parents[2]
 TUTORIAL = (ROOT / "deploy/docs/aws-tutorial.md").read_text()
 SEPARATOR = "-- end of step --"
 

@@ -12,8 +12,9 @@ from pathlib import Path
 import fake_systemd
 from daemons import free_address
 from harness import SLUICE
+from paths import ROOT
 
-UNITS = Path(__file__).parents[2] / "deploy/systemd"
+UNITS = ROOT / "deploy/systemd"
 LISTENERS = [f"control.listen.{name}" for name in ("admin", "peer", "http")]
 LISTENERS += [f"data.listen.{name}" for name in ("http", "https", "operations", "peer")]
 

@@ -6,7 +6,6 @@ import os
 import shutil
 import subprocess
 import zipfile
-from pathlib import Path
 from types import SimpleNamespace
 
 import portal_support
@@ -16,6 +15,7 @@ from harness import ACCOUNT, REGION, SLUICE, archive, error_of, eventually
 from http_api_support import HttpApi
 from lambda_support import create_function, unique, uri
 from oidc_provider import start_provider
+from paths import ROOT
 from sdk_support import (
     AUTHORIZER,
     CLIENTS,
@@ -206,7 +206,7 @@ def test_java_sdk_verifies_the_server_of_a_patch_request(apigateway, store, tmp_
 @pytest.fixture(scope="module")
 def github(cluster, tmp_path_factory):
     directory, name = tmp_path_factory.mktemp("github"), unique("github")
-    run(directory, "zstd", "-dq", Path(__file__).parents[1] / "data/github.json.zst", "-o", "github.json")
+    run(directory, "zstd", "-dq", ROOT / "tests/data/github.json.zst", "-o", "github.json")
     cluster.cli("api", "import", directory / "github.json", "--name", name, "--backend", "http://127.0.0.1:9")
     cluster.cli("api", "deploy", name, "--stage", "prod")
     return name

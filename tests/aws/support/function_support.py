@@ -10,8 +10,9 @@ from pathlib import Path
 
 import pytest
 from harness import ACCOUNT, SLUICE, archive, eventually
+from paths import ROOT
 
-EXAMPLES = Path(__file__).parents[2] / "deploy/examples"
+EXAMPLES = ROOT / "deploy/examples"
 
 
 def create_function(client, name, files, variables=None, role="app", **settings):

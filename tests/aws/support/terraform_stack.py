@@ -8,8 +8,9 @@ import subprocess
 from pathlib import Path
 
 import pytest
+from paths import ROOT
 
-EXAMPLES = Path(__file__).parents[2] / "deploy/examples"
+EXAMPLES = ROOT / "deploy/examples"
 OVERRIDES = Path(__file__).parent / "terraform"
 PROVIDER = "registry.terraform.io/hashicorp/aws"
 PROVIDER_VERSIONS = (5, 6)

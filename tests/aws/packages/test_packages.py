@@ -9,8 +9,8 @@ from pathlib import Path
 
 import pytest
 from harness import SLUICE
+from paths import ROOT
 
-ROOT = Path(__file__).resolve().parents[2]
 PROGRAMS = Path(SLUICE).parent
 VERSION = subprocess.check_output(["bash", "-c", ". deploy/package/common.sh && workspace_version"], cwd=ROOT, text=True).strip()
 

@@ -3,14 +3,14 @@
 import json
 import shutil
 import subprocess
-from pathlib import Path
 
 import pytest
 from function_support import EXAMPLES, create_function, invoke, publish_layer, read_tree
 from harness import archive
+from paths import ROOT, SUPPORT
 
-JAVA_TESTS = Path(__file__).with_name("java")
-JAVA_CLIENT = Path(__file__).parents[2] / "data-plane/function/src/runtime/clients/java"
+JAVA_TESTS = SUPPORT / "java"
+JAVA_CLIENT = ROOT / "data-plane/function/src/runtime/clients/java"
 # Stand-ins for the interfaces of aws-lambda-java-core.
 INTERFACES = {
     "RequestHandler": "<I, O> { O handleRequest(I input, Context context); }",

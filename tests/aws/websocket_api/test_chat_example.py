@@ -3,11 +3,11 @@
 import json
 import shutil
 import subprocess
-from pathlib import Path
 
 import pytest
 from deployed import backend
 from harness import archive, eventually, request, start_cluster
+from paths import BROWSER_SCRIPTS
 from terraform_stack import EXAMPLES, PROVIDER_VERSIONS, Stack, find_tofu
 from websockets.exceptions import InvalidStatus
 from websockets.sync.client import connect
@@ -84,7 +84,7 @@ def check_messages(ann, bob):
 
 
 def check_browser(chromium, outputs, ann, bob):
-    command = ["node", Path(__file__).with_name("chat_browser.cjs"), chromium, outputs["page_url"], "<b>Hello</b>", "Welcome"]
+    command = ["node", BROWSER_SCRIPTS / "chat_browser.cjs", chromium, outputs["page_url"], "<b>Hello</b>", "Welcome"]
     with subprocess.Popen(command, stdout=subprocess.PIPE) as browser:
         expect([ann, bob], type="joined", name="carol")
         expect([ann, bob], type="message", name="carol", text="<b>Hello</b>")

@@ -12,10 +12,11 @@ from pathlib import Path
 
 import pytest
 from harness import eventually
+from paths import ROOT
 from secure_cluster import free_addresses
 from tls_support import Identity
 
-CHART = Path(__file__).parents[2] / "deploy/helm/sluice"
+CHART = ROOT / "deploy/helm/sluice"
 CONTROLLERS = "statefulset,deployment,replicaset,serviceaccount,endpointslice,garbagecollector"
 API_GROUPS = {
     "statefulsets": "apps",

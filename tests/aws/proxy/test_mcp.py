@@ -3,7 +3,6 @@
 import json
 import ssl
 import subprocess
-from pathlib import Path
 from types import SimpleNamespace
 from unittest.mock import AsyncMock
 
@@ -11,6 +10,7 @@ import pytest
 from harness import ACCOUNT, REGION, archive, eventually, request, start_cluster
 from http_api_support import HttpApi, echo_backend
 from lambda_support import create_function, unique, uri
+from paths import SUPPORT
 
 credentials = pytest.importorskip("mcp.client.auth.extensions.client_credentials")
 support = pytest.importorskip("mcp_support")
@@ -86,7 +86,7 @@ def test_the_python_client_lists_and_calls_tools(shop, echo, mode, version):
 
 @pytest.mark.parametrize(("generation", "version"), [("current", "2026-07-28"), ("2025", "2025-11-25")])
 def test_the_typescript_clients_list_and_call_tools(shop, generation, version):
-    command = ["node", Path(__file__).with_name("mcp_client.cjs"), generation, shop.key["x-api-key"], *shop.urls]
+    command = ["node", SUPPORT / "mcp_client.cjs", generation, shop.key["x-api-key"], *shop.urls]
     done = subprocess.run(command, capture_output=True, text=True, timeout=120, check=False)
     assert done.returncode == 0, done.stderr
     seen = json.loads(done.stdout)

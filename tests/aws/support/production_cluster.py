@@ -14,16 +14,16 @@ import urllib.parse
 import urllib.request
 from concurrent.futures import ThreadPoolExecutor
 from http.client import HTTPConnection
-from pathlib import Path
 
 import pytest
 from botocore.config import Config
 from harness import SLUICE, Cluster, Response, aws_session, eventually
 from lambda_support import unique
+from paths import ROOT
 from setup_support import Machine, free_ports, port_flags
 from streaming_support import certificate
 
-MANUAL = Path(__file__).parents[2] / "deploy/docs"
+MANUAL = ROOT / "deploy/docs"
 API_DOMAIN = "execute-api.localhost"
 
 
