@@ -9,18 +9,44 @@ sluice_tool_directory() {
     echo "$SLUICE_CACHE/tools/$(sha256sum <<<"$*" | cut -c1-16)"
 }
 
-# Installs Python packages and appends them to PYTHONPATH.
+# Installs uv, and sets `uv` to its path. Unlike pip, it unpacks a package once and links its files into each directory that needs them.
+sluice_uv() {
+    local package=uv==0.14.0 directory
+    directory=$(sluice_tool_directory "$package")
+    uv="$directory/bin/uv"
+    [ ! -d "$directory" ] || return 0
+    python3 -m pip --version >/dev/null 2>&1 || sluice_install_packages python3-pip
+    rm -rf "$directory.partial"
+    python3 -m pip install -qq --no-warn-conflicts --target "$directory.partial" "$package" && mv "$directory.partial" "$directory"
+}
+
+# Installs the Python packages $2... in the directory $1.
+sluice_uv_install() {
+    local uv index
+    sluice_uv || return 1
+    # uv reads none of pip's settings, so a machine's mirror needs to be passed on.
+    index=${PIP_INDEX_URL:-$(python3 -m pip config get global.index-url 2>/dev/null)} || true
+    (
+        [ -z "$index" ] || export UV_DEFAULT_INDEX=${UV_DEFAULT_INDEX:-$index}
+        "$uv" pip install --quiet --system-certs --cache-dir "$SLUICE_CACHE/uv" --python python3 --target "$@"
+    )
+}
+
+# Installs Python packages and appends them to PYTHONPATH. Python compiles each module when it is first imported.
 sluice_pip() {
     local directory
     directory=$(sluice_tool_directory "$(python3 --version)" "$@")
     if [ ! -d "$directory" ]; then
-        python3 -m pip --version >/dev/null 2>&1 || sluice_install_packages python3-pip
         rm -rf "$directory.partial"
         echo "installing $*" >&2
-        # The directory is self-contained, so conflicts with the machine's own packages do not matter.
-        python3 -m pip install -qq --no-warn-conflicts --target "$directory.partial" "$@" && mv "$directory.partial" "$directory" || return 1
+        sluice_uv_install "$directory.partial" "$@" && mv "$directory.partial" "$directory" || return 1
     fi
     [[ ":${PYTHONPATH:-}:" == *":$directory:"* ]] || export PYTHONPATH="${PYTHONPATH:+$PYTHONPATH:}$directory"
+}
+
+# Like sluice_pip, for packages that functions import. A confined function cannot write bytecode, so it would compile them at every start.
+sluice_pip_for_functions() {
+    UV_COMPILE_BYTECODE=1 sluice_pip "$@"
 }
 
 # Installs npm packages and appends them to NODE_PATH. Sets npm_programs to the directory of their programs.
@@ -135,9 +161,9 @@ sluice_autobahn() {
 sluice_shared_tools() {
     sluice_python
     sluice_helm || true
-    sluice_pip boto3==1.45.8 botocore==1.45.8 || true
-    sluice_pip awslambdaric==4.2.3 mangum==0.22.0 aws-lambda-powertools==3.42.1 pydantic==2.14.4 || true
-    sluice_pip fastapi==0.168.4 uvicorn==0.58.0 flask==3.1.3 pydantic==2.14.4 || true
+    sluice_pip_for_functions boto3==1.45.8 botocore==1.45.8 || true
+    sluice_pip_for_functions awslambdaric==4.2.3 mangum==0.22.0 aws-lambda-powertools==3.42.1 pydantic==2.14.4 || true
+    sluice_pip_for_functions fastapi==0.168.4 uvicorn==0.58.0 flask==3.1.3 pydantic==2.14.4 || true
     sluice_npm @aws-lambda-powertools/parser@2.35.0 @aws-lambda-powertools/event-handler@2.35.0 zod@4.6.7 typescript@5.9.3 || true
 }
 
