@@ -88,6 +88,7 @@ impl AcmeManager {
         }
         let (mut schedule, mut attempts, mut running) = (Schedule::default(), JoinSet::new(), HashMap::new());
         let mut checks = RenewalChecks::default();
+        let mut changes = raft.changes();
         loop {
             // Before the scan, so that the schedule includes the result of every attempt that has ended.
             while let Some(ended) = attempts.try_join_next_with_id() {
@@ -110,7 +111,13 @@ impl AcmeManager {
                 }
             }
             checks.start_due(&self.store, schedule.due.iter().filter(|(date, _)| *date > now).map(|(_, id)| id));
-            sleep(pause).await;
+            let due_in = if checks.is_running() || !running.is_empty() {
+                // The end of a task can allow the next one to start.
+                Duration::ZERO
+            } else {
+                schedule.time_until_due(now)
+            };
+            changes.wait_until_due(pause, due_in).await;
         }
     }
 
@@ -163,6 +170,12 @@ struct Schedule {
 }
 
 impl Schedule {
+    /// Returns the time from `now`, in Unix seconds, until the next attempt.
+    fn time_until_due(&self, now: i64) -> Duration {
+        let Some((date, _)) = self.due.first() else { return Duration::MAX };
+        Duration::from_secs(date.saturating_sub(now).try_into().unwrap_or(0))
+    }
+
     fn rescan<T: Tables>(self, view: &View<T>) -> Self {
         let (revision, issuer) = (view.revision(), default_issuer(view));
         let has_changed = self.revision.is_some() && issuer != self.default_issuer;

@@ -45,6 +45,10 @@ pub(crate) struct RenewalChecks {
 }
 
 impl RenewalChecks {
+    pub(crate) fn is_running(&self) -> bool {
+        !self.running.is_empty()
+    }
+
     /// Starts a renewal window query for the certificates in `ids` whose next query time has passed.
     pub(crate) fn start_due<'a>(&mut self, store: &Arc<Store>, ids: impl Iterator<Item = &'a String>) {
         let now = Instant::now();

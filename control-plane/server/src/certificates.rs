@@ -20,8 +20,8 @@ use crate::membership::Announced;
 
 /// The timeout of one renewal attempt.
 const TRY: Duration = Duration::from_secs(10);
-/// How often the replicated state is checked for a new CA bundle.
-const CA_POLL_INTERVAL: Duration = Duration::from_millis(250);
+/// The minimum time between two checks of the replicated state for a new CA bundle.
+const CA_CHECK_PAUSE: Duration = Duration::from_millis(250);
 
 /// Renews this node's certificate and follows rotations of the CA, until the future is dropped.
 pub(crate) async fn run(raft: Raft, renewal: Renewal, renewer: ByLeader) {
@@ -30,13 +30,14 @@ pub(crate) async fn run(raft: Raft, renewal: Renewal, renewer: ByLeader) {
 
 async fn offer_ca_bundles(raft: &Raft, renewal: &Renewal) {
     let mut offered = String::new();
+    let mut changes = raft.changes();
     loop {
         let bundle = raft.view().cluster().unwrap_or_default().ca_certificate_pem;
         if bundle != offered {
             renewal.offer_ca_bundle(&bundle);
             offered = bundle;
         }
-        tokio::time::sleep(CA_POLL_INTERVAL).await;
+        changes.wait(CA_CHECK_PAUSE).await;
     }
 }
 

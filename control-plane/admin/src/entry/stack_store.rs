@@ -21,6 +21,7 @@ use sluice_proto::{
     model::{Diagnostic, Ref},
     raft::{RequestId, RowChange, RowRef, Stamp, Table},
 };
+use sluice_raft::StateChanges;
 use sluice_state::{Tables, View};
 
 use super::{EntryPoint, denial_recorder::Recorder};
@@ -44,6 +45,7 @@ pub struct StackStore {
     pub(super) backend: Arc<dyn Backend>,
     pub(super) recorder: Recorder,
     pub(super) node_id: String,
+    changes: StateChanges,
 }
 
 impl fmt::Debug for StackStore {
@@ -61,12 +63,22 @@ impl EntryPoint {
 
 impl StackStore {
     pub(super) fn new<R: Replica>(admin: &Admin<R>, recorder: Recorder) -> Self {
-        Self { backend: Arc::new(admin.clone()), recorder, node_id: admin.about.node_id.clone() }
+        Self {
+            backend: Arc::new(admin.clone()),
+            recorder,
+            node_id: admin.about.node_id.clone(),
+            changes: admin.replica.changes(),
+        }
     }
 
     /// Returns whether this node considers itself the leader.
     pub fn is_leader(&self) -> bool {
         self.backend.is_leader()
+    }
+
+    /// Subscribes to applied entries and changes of the leader.
+    pub fn changes(&self) -> StateChanges {
+        self.changes.clone()
     }
 
     /// Returns why some data nodes cannot run a function.

@@ -9,7 +9,7 @@ use sluice_proto::raft::{
 };
 use sluice_raft::{
     DiskShortage, HistoryWindow, Leadership, MemberStatus, ProposeError, Raft, RaftNodeError, ReadBarrierError,
-    RewindError, RewindTo, VoterClockSkew,
+    RewindError, RewindTo, StateChanges, VoterClockSkew,
 };
 use sluice_rpc::raft::peer_client::PeerClient;
 use sluice_state::{Rescope, TeamScope, View};
@@ -92,6 +92,11 @@ pub(crate) trait Replica: Clone + Send + Sync + 'static {
 
     /// Returns the leader, as seen by this node.
     fn leader(&self) -> Leader;
+
+    /// Subscribes to applied entries and changes of the leader.
+    fn changes(&self) -> StateChanges {
+        StateChanges::default()
+    }
 
     /// Proposes a command on this node, which must be the leader.
     fn propose(
@@ -218,6 +223,10 @@ impl Replica for Raft {
             Some(leader) if leader != self.raft_id() => Leader::Other(leader),
             Some(_) | None => Leader::Unknown,
         }
+    }
+
+    fn changes(&self) -> StateChanges {
+        Raft::changes(self)
     }
 
     async fn propose(&self, command: Command, deadline: Instant) -> Result<Applied, ProposeError> {

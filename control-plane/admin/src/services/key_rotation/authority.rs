@@ -3,7 +3,7 @@
 //! Each phase publishes a CA bundle: (old, new) during the overlap, (new, old) while nodes switch their certificates, and then only the
 //! new CA. The leader advances when every node has confirmed the current bundle. All progress is in the replicated state.
 
-use std::time::Instant;
+use std::time::{Duration, Instant};
 
 use sluice_identity::{Authority, NodeRole, Sealer, ca_bundle};
 use sluice_model::Diagnostic;
@@ -18,7 +18,7 @@ use sluice_proto::{
 use tracing::{info, warn};
 
 use super::{
-    EVERY,
+    PASS_PAUSE,
     service::{require_upgraded_nodes, update_keys},
     steps::{TURN, stamp},
 };
@@ -135,19 +135,34 @@ pub(crate) async fn confirm<R: Replica>(
 
 /// Advances rotations while this node is the leader. Runs until dropped.
 pub(super) async fn run<R: Replica>(admin: Admin<R>) {
+    let mut changes = admin.replica.changes();
+    let mut due_in = Duration::MAX;
     loop {
-        tokio::time::sleep(EVERY).await;
+        changes.wait_until_due(PASS_PAUSE, due_in).await;
+        due_in = Duration::MAX;
         if admin.replica.leader() != Leader::This {
             continue;
         }
-        let next = next_phase(&admin.replica.view(), admin.replica.clock_ms());
-        let Some(set) = next else { continue };
+        let now_ms = admin.replica.clock_ms();
+        let next = next_phase(&admin.replica.view(), now_ms);
+        let Some(set) = next else {
+            due_in = remaining_overlap(&admin.replica.view(), now_ms).unwrap_or(Duration::MAX);
+            continue;
+        };
+        // A failed proposal changes no state, so its retry needs the timer.
+        due_in = Duration::ZERO;
         let phase = phase_name(set.rotation.as_ref().map(CaRotation::phase).unwrap_or_default());
         match update_keys(&admin, stamp(&admin), Step::SetAuthority(set), Instant::now() + TURN).await {
             Ok(()) => info!(phase, "the rotation of the CA has advanced"),
             Err(error) => warn!(reason = error.message, "cannot advance the rotation of the CA; will retry"),
         }
     }
+}
+
+/// Returns the time until the overlap of a rotation ends, if that is in the future.
+fn remaining_overlap(view: &StateView, now_ms: u64) -> Option<Duration> {
+    let rotation = view.cluster()?.ca_rotation?;
+    rotation.overlap_until_ms.checked_sub(now_ms).map(Duration::from_millis)
 }
 
 fn next_phase(view: &StateView, now_ms: u64) -> Option<SetAuthority> {

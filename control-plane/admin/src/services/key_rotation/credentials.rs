@@ -18,7 +18,7 @@ use sluice_proto::{
 use tracing::{info, warn};
 
 use super::{
-    EVERY, is_known,
+    PASS_PAUSE, is_known,
     reseal::Scan,
     service::{require_upgraded_nodes, update_keys},
     steps::{TURN, stamp},
@@ -80,9 +80,14 @@ pub(super) async fn begin<R: Replica>(
 /// Re-encrypts the configuration after a rotation or a restore, while this node is the leader. Runs until dropped.
 pub(super) async fn run<R: Replica>(admin: Admin<R>) {
     let mut rescan_at: Option<Instant> = None;
+    let mut changes = admin.replica.changes();
+    let mut is_pending = false;
     loop {
-        tokio::time::sleep(EVERY).await;
-        let is_pending = admin.replica.view().needs_resealing();
+        let until_rescan = rescan_at.map_or(Duration::MAX, |time| time.saturating_duration_since(Instant::now()));
+        // A pass that fails changes no state, so the next one needs the timer.
+        let due_in = if is_pending { Duration::ZERO } else { until_rescan };
+        changes.wait_until_due(PASS_PAUSE, due_in).await;
+        is_pending = admin.replica.view().needs_resealing();
         if is_pending {
             rescan_at = Some(Instant::now() + RESCAN_DELAY);
         }

@@ -42,8 +42,8 @@ use crate::{
     services::admin::Admin,
 };
 
-/// Polling interval for key maintenance.
-const EVERY: Duration = Duration::from_millis(500);
+/// The minimum time between two passes of each key maintenance task.
+const PASS_PAUSE: Duration = Duration::from_millis(500);
 /// Timeout for one control node to store a key.
 const KEEPING: Duration = Duration::from_secs(5);
 /// Timeout for distributing a new key and proposing its rotation. Must be far below the age at which nodes delete unused keys.
@@ -74,6 +74,7 @@ pub(crate) async fn run<R: Replica>(admin: Admin<R>) {
 
 async fn maintain_cluster_key<R: Replica>(admin: Admin<R>) {
     let mut rotating = steps::Rotating::default();
+    let mut changes = admin.replica.changes();
     loop {
         let turn = async {
             keyring::follow(&admin, Instant::now()).await?;
@@ -81,14 +82,14 @@ async fn maintain_cluster_key<R: Replica>(admin: Admin<R>) {
         };
         match turn.await {
             Ok(steps::Turn::More) => tokio::task::yield_now().await,
-            Ok(steps::Turn::Quiet) => tokio::time::sleep(EVERY).await,
+            Ok(steps::Turn::Quiet) => changes.wait(PASS_PAUSE).await,
             Err(refused) => {
                 warn!(
                     reason = refused.message,
                     "could not fetch the cluster's current encryption keys yet; will retry"
                 );
                 rotating = steps::Rotating::default();
-                tokio::time::sleep(EVERY).await;
+                tokio::time::sleep(PASS_PAUSE).await;
             }
         }
     }

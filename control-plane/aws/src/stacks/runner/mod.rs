@@ -19,7 +19,7 @@ use std::{
 
 use futures_util::FutureExt as _;
 use sluice_identity::Backoff;
-use tokio::{task::JoinSet, time::sleep};
+use tokio::task::JoinSet;
 use tracing::warn;
 
 use self::run::Run;
@@ -31,6 +31,7 @@ use super::{
 };
 use crate::error::Result;
 
+/// The time between two checks while stacks run. A slot becomes free without a commit when a stack waits for an outside service.
 const POLL_INTERVAL: Duration = Duration::from_millis(100);
 /// The time between two checks of the stacks that wait for a slot or a rollout.
 const WAIT_INTERVAL: Duration = Duration::from_millis(500);
@@ -47,9 +48,13 @@ const DELETED_STACKS_MAX: usize = 100;
 pub(crate) async fn supervise(engine: Engine) {
     let (mut tasks, mut active) = (JoinSet::new(), BTreeMap::<String, Option<String>>::new());
     let mut waits_checked = Instant::now();
+    let mut changes = engine.store().changes();
+    let mut is_idle = false;
     loop {
-        sleep(POLL_INTERVAL).await;
-        if !engine.store().is_leader() {
+        let due_in = if is_idle { Duration::MAX } else { Duration::ZERO };
+        changes.wait_until_due(POLL_INTERVAL, due_in).await;
+        is_idle = !engine.store().is_leader();
+        if is_idle {
             tasks.shutdown().await;
             active.clear();
             continue;
@@ -83,6 +88,8 @@ pub(crate) async fn supervise(engine: Engine) {
                 warn!(error = message(&error), "cannot report that a stack is queued");
             }
             waits_checked = Instant::now();
+            // Only a pass that has checked the waiting stacks has found all work.
+            is_idle = active.is_empty();
         }
     }
 }

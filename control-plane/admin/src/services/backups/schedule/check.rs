@@ -81,8 +81,9 @@ pub(super) fn remedy(schedule: &BackupSchedule) -> &'static str {
 /// Checks each candidate schedule once.
 pub(super) async fn check_candidates<R: Replica>(admin: &Admin<R>) {
     let mut checked = 0;
+    let mut changes = admin.replica.changes();
     loop {
-        sleep(POLL_INTERVAL).await;
+        changes.wait(POLL_INTERVAL).await;
         let stored = rows::status(&admin.replica.view(), CANDIDATE);
         let Some((version, status)) = stored.filter(|(version, _)| *version != checked) else { continue };
         let error = check(admin, status).await;
@@ -93,10 +94,11 @@ pub(super) async fn check_candidates<R: Replica>(admin: &Admin<R>) {
 
 /// Checks the current destination at startup and then periodically, so that a fault shows before this node is elected.
 pub(super) async fn monitor_destination<R: Replica>(admin: &Admin<R>) {
+    let mut changes = admin.replica.changes();
     loop {
         let stored = rows::status(&admin.replica.view(), CURRENT);
         let Some((_, status)) = stored else {
-            sleep(POLL_INTERVAL).await;
+            changes.wait(POLL_INTERVAL).await;
             continue;
         };
         let check_id = status.set_ms;

@@ -1,5 +1,7 @@
 //! Reports the results of the schedule: as a status, as problems and as metrics.
 
+use std::time::Duration;
+
 use sluice_model::{Diagnostic, level};
 use sluice_plan::StateView;
 use sluice_proto::admin::BackupStatus;
@@ -68,10 +70,13 @@ pub(super) fn key_to_confirm(view: &StateView) -> String {
 pub(super) async fn export_metrics<R: Replica>(replica: &R, metrics: &Metrics) {
     let age = metrics.gauge(&metric::BACKUP_AGE_SECONDS, &[]);
     let interval = metrics.gauge(&metric::BACKUP_INTERVAL_SECONDS, &[]);
+    let mut changes = replica.changes();
     loop {
         let status = status(&replica.view(), replica.clock_ms()).unwrap_or_default();
+        // With a schedule, the age grows every second.
+        let due_in = if status.schedule.is_some() { Duration::from_secs(1) } else { Duration::MAX };
         age.set(status.age_seconds as f64);
         interval.set(status.schedule.unwrap_or_default().interval_seconds as f64);
-        tokio::time::sleep(POLL_INTERVAL).await;
+        changes.wait_until_due(POLL_INTERVAL, due_in).await;
     }
 }

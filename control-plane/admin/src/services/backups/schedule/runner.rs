@@ -39,8 +39,11 @@ pub(super) async fn run<R: Replica>(admin: &Admin<R>) {
     // cause continuous backups, which would displace all older ones.
     let mut uncommitted: Option<(u64, BackupStatus)> = None;
     let mut rotating_since = None;
+    let mut changes = admin.replica.changes();
+    let mut due_in = Duration::MAX;
     loop {
-        sleep(POLL_INTERVAL).await;
+        changes.wait_until_due(POLL_INTERVAL, due_in).await;
+        due_in = Duration::MAX;
         let stored = rows::status(&admin.replica.view(), CURRENT);
         let Some((version, stored)) = stored.filter(|_| admin.replica.leader() == Leader::This) else { continue };
         let pending = uncommitted.take().filter(|(replaced, _)| *replaced == version);
@@ -54,7 +57,7 @@ pub(super) async fn run<R: Replica>(admin: &Admin<R>) {
         rotating_since = is_rotating.then(|| rotating_since.unwrap_or_else(Instant::now));
         // The barrier confirms the leadership, and applies the previous leader's last result.
         if rotating_since.is_none_or(|since| since.elapsed() > ROTATION_WAIT_MAX)
-            && is_due(&status, admin.replica.clock_ms())
+            && time_until_due(&status, admin.replica.clock_ms()).is_zero()
             && barrier(&admin.replica, Instant::now() + LEADER_TIMEOUT).await.is_ok()
             && is_current(admin, version)
         {
@@ -67,6 +70,10 @@ pub(super) async fn run<R: Replica>(admin: &Admin<R>) {
         if status != stored {
             let committed = rows::commit(admin, vec![rows::put_status(CURRENT, &status, Some(version))]).await;
             uncommitted = committed.is_err().then_some((version, status));
+            // A failed commit changes no state, so its retry needs the timer.
+            due_in = Duration::ZERO;
+        } else {
+            due_in = time_until_due(&status, admin.replica.clock_ms());
         }
     }
 }
@@ -81,12 +88,13 @@ async fn replaced<R: Replica>(admin: &Admin<R>, version: u64) {
     }
 }
 
-fn is_due(status: &BackupStatus, now_ms: u64) -> bool {
-    let Some(schedule) = &status.schedule else { return false };
+fn time_until_due(status: &BackupStatus, now_ms: u64) -> Duration {
+    let Some(schedule) = &status.schedule else { return Duration::MAX };
     let has_succeeded = status.last.as_ref().is_some_and(|last| last.time_ms == status.attempt_ms);
     let delay = if has_succeeded { schedule.interval_seconds } else { schedule.interval_seconds.min(RETRY_SECONDS) };
     // An attempt that a wrong clock has dated in the future must not stop the schedule.
-    now_ms.abs_diff(status.attempt_ms) >= delay * 1_000
+    let elapsed = Duration::from_millis(now_ms.abs_diff(status.attempt_ms));
+    Duration::from_secs(delay).saturating_sub(elapsed)
 }
 
 /// Takes one backup, and records the result in `status`.
@@ -182,7 +190,7 @@ mod tests {
         let last = Some(ScheduledBackup { time_ms: DAY_MS, ..ScheduledBackup::default() });
         let succeeded = BackupStatus { last, ..failed.clone() };
         let times = [DAY_MS - 1, DAY_MS + 59_000, DAY_MS + 60_000, DAY_MS + 3_600_000, 0];
-        assert_eq!(times.map(|now_ms| is_due(&failed, now_ms)), [false, false, true, true, true]);
-        assert_eq!(times.map(|now_ms| is_due(&succeeded, now_ms)), [false, false, false, true, true]);
+        assert_eq!(times.map(|now_ms| time_until_due(&failed, now_ms).is_zero()), [false, false, true, true, true]);
+        assert_eq!(times.map(|now_ms| time_until_due(&succeeded, now_ms).is_zero()), [false, false, false, true, true]);
     }
 }
