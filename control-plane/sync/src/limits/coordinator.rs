@@ -10,7 +10,7 @@ use std::{
 
 use sluice_limit::{
     Node,
-    timing::{HEARTBEAT_PAUSE_MAX, SHARE_EVERY, heartbeat_pause},
+    timing::{HEARTBEAT_PAUSE_MAX, REPORT_EVERY, SHARE_EVERY, heartbeat_pause},
 };
 use sluice_proto::limit::{FromCoordinator, Hello, Welcome, Words, from_coordinator};
 use tokio::{
@@ -117,6 +117,8 @@ impl<'s, S: Source> Coordinator<'s, S> {
         ticks.set_missed_tick_behavior(MissedTickBehavior::Delay);
         let mut releases = interval(RELEASE_EVERY);
         releases.set_missed_tick_behavior(MissedTickBehavior::Delay);
+        // Without a bucket, a tick only notices silent nodes, for which the rate of their heartbeats is enough.
+        let mut is_idle = false;
         loop {
             // All branches are cancel-safe.
             tokio::select! {
@@ -126,6 +128,12 @@ impl<'s, S: Source> Coordinator<'s, S> {
                         while !matches!(event, Event::Query { .. }) && !self.source.leads_for_sure() {
                             sleep(LEASE_CHECK_EVERY).await;
                         }
+                        // The first bucket must start from the current state of the sessions.
+                        if is_idle && matches!(&event, Event::Batch { batch, .. } if !batch.entries.is_empty()) {
+                            is_idle = false;
+                            self.tick();
+                            ticks.reset();
+                        }
                         self.handle(event);
                     }
                     None => return,
@@ -133,6 +141,10 @@ impl<'s, S: Source> Coordinator<'s, S> {
                 due = ticks.tick() => {
                     self.delay += DELAY_WEIGHT * (due.elapsed().as_secs_f64().min(HEARTBEAT_PAUSE_MAX) - self.delay);
                     self.tick();
+                    is_idle = !self.term.has_buckets();
+                    if is_idle {
+                        ticks.reset_after(Duration::from_secs_f64(REPORT_EVERY));
+                    }
                 }
                 _ = releases.tick() => {
                     let view = self.source.view();

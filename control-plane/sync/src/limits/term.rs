@@ -221,6 +221,11 @@ impl TermState {
         self.nodes = self.sessions.count();
     }
 
+    /// Whether any rate limit is in use.
+    pub(super) fn has_buckets(&self) -> bool {
+        self.buckets.iter().any(|shard| !shard.is_empty())
+    }
+
     /// Whether a node's session is still open.
     pub(super) fn has(&self, node: Node) -> bool {
         self.sessions.has(node)
