@@ -1,6 +1,7 @@
 //! Collects batches from the traffic threads and writes them to the spool: metrics once a second, and log lines several times a second.
 
 use std::cell::RefCell;
+use std::ops::ControlFlow;
 use std::rc::Rc;
 use std::time::{Duration, SystemTime, UNIX_EPOCH};
 
@@ -34,31 +35,37 @@ pub(crate) struct Collector {
     pub(crate) connections: Box<dyn Fn() -> u64 + Send>,
 }
 
+/// Determines when the collector's next tick is due.
+#[derive(PartialEq, Eq)]
+enum Activity {
+    /// A message has arrived since the last tick.
+    Busy,
+    /// No message has arrived since the last tick.
+    Quiet,
+    /// No message has arrived for a whole interval, so the next tick only ends the current second.
+    Idle,
+}
+
 impl Collector {
     /// Collects batches until shutdown, and then writes the remaining data.
     pub(crate) async fn run(mut self) {
         let mut ticks = interval(WRITE_EVERY);
         ticks.set_missed_tick_behavior(MissedTickBehavior::Delay);
         let (mut counting, mut busy) = (CurrentSecond { second: now_s(), looks: 0 }, process_stats::processor_time());
+        let mut activity = Activity::Busy;
         loop {
             // Both branches are cancel-safe.
             let is_over = tokio::select! {
-                message = self.queue.recv() => match message {
-                    Some(Message::Events(events, measurements)) => {
-                        self.counted.add(&events, &measurements);
+                message = self.queue.recv() => {
+                    if self.accept(message).is_continue() {
+                        if activity == Activity::Idle {
+                            ticks.reset_after(WRITE_EVERY.min(until_next_second()));
+                        }
+                        activity = Activity::Busy;
                         continue;
                     }
-                    Some(Message::Lines(batch, owners)) => {
-                        let spool = self.spool.borrow();
-                        self.lines.add(&batch, &owners, |lines| spool.append(Kind::Lines(lines)));
-                        continue;
-                    }
-                    Some(Message::Functions(source)) => {
-                        self.counted.functions = Some(source);
-                        continue;
-                    }
-                    Some(Message::Finish) | None => true,
-                },
+                    true
+                }
                 _ = ticks.tick() => false,
             };
             let spool = Rc::clone(&self.spool.borrow());
@@ -73,7 +80,27 @@ impl Collector {
             if is_over {
                 return;
             }
+            if activity == Activity::Busy || counting.looks > 0 {
+                activity = Activity::Quiet;
+            } else {
+                activity = Activity::Idle;
+                ticks.reset_after(until_next_second());
+            }
         }
+    }
+
+    /// Buffers a message. Returns `Break` if it is the last one.
+    fn accept(&mut self, message: Option<Message>) -> ControlFlow<()> {
+        match message {
+            Some(Message::Events(events, measurements)) => self.counted.add(&events, &measurements),
+            Some(Message::Lines(batch, owners)) => {
+                let spool = self.spool.borrow();
+                self.lines.add(&batch, &owners, |lines| spool.append(Kind::Lines(lines)));
+            }
+            Some(Message::Functions(source)) => self.counted.functions = Some(source),
+            Some(Message::Finish) | None => return ControlFlow::Break(()),
+        }
+        ControlFlow::Continue(())
     }
 
     /// Returns the node's process statistics. `busy` is the CPU time used since the previous sample.
@@ -119,6 +146,11 @@ impl CurrentSecond {
 
 fn now_s() -> u64 {
     SystemTime::now().duration_since(UNIX_EPOCH).unwrap_or_default().as_secs()
+}
+
+fn until_next_second() -> Duration {
+    let now = SystemTime::now().duration_since(UNIX_EPOCH).unwrap_or_default();
+    Duration::from_secs(now.as_secs() + 1) - now
 }
 
 #[cfg(test)]
