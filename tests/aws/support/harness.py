@@ -67,13 +67,16 @@ def request(url, method="GET", body=None, headers=None):
 def eventually(check, timeout=30):
     """Repeats `check` until its assertions hold, because data nodes apply a change shortly after it is committed."""
     deadline = time.monotonic() + timeout
+    pause = 0.02
     while True:
         try:
             return check()
         except AssertionError:
             if time.monotonic() > deadline:
                 raise
-            time.sleep(0.05)
+            time.sleep(pause)
+            # A check often starts the CLI, so a long wait at the first rate would use most of a core.
+            pause = min(pause * 1.5, 0.4)
 
 
 def error_of(operation, **arguments):

@@ -8,8 +8,9 @@ use std::{
 
 /// How long a condition may take before a test gives up; generous, since machines are shared.
 pub const PATIENCE: Duration = Duration::from_secs(60);
-/// The polling interval.
-const ASK_EVERY: Duration = Duration::from_millis(20);
+/// The limits of the pause between two checks.
+const PAUSE_MIN: Duration = Duration::from_millis(20);
+const PAUSE_MAX: Duration = Duration::from_millis(400);
 
 /// Polls `condition` until it returns `Ok`, and returns the value.
 ///
@@ -21,12 +22,17 @@ where
     F: Future<Output = Result<T, E>>,
 {
     let give_up = Instant::now() + PATIENCE;
+    let mut pause = PAUSE_MIN;
     loop {
+        let started = Instant::now();
         let refusal = match condition().await {
             Ok(value) => return value,
             Err(refusal) => refusal,
         };
         assert!(Instant::now() < give_up, "{what} did not come true in {PATIENCE:?}: {refusal:?}");
-        tokio::time::sleep(ASK_EVERY).await;
+        // A check that starts the CLI would use most of a core at the first rate. A cheap one stays frequent, because it can be traffic.
+        let longest = (2 * started.elapsed()).clamp(PAUSE_MIN, PAUSE_MAX);
+        tokio::time::sleep(pause).await;
+        pause = pause.mul_f64(1.5).min(longest);
     }
 }
