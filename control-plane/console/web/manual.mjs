@@ -25,7 +25,7 @@ function bundleAssets() {
   });
 }
 
-/** Returns the manual's `files` by name, and esbuild's `metafile`. With `consoleUrl`, every page links to the console. */
+/** Returns the manual's `files` by name, and esbuild's `metafile`. With `consoleUrl`, it is the copy that the console embeds. */
 export async function buildManual({ consoleUrl } = {}) {
   const files = new Map();
   const add = (name, content) => {
@@ -33,6 +33,8 @@ export async function buildManual({ consoleUrl } = {}) {
     files.set(name, content);
   };
   const sources = readSources();
+  // This page has the figures of the released programs, so it cannot be a part of them.
+  if (consoleUrl) sources.delete("deploy/docs/benchmarks.md");
   const site = { consoleUrl, groups: indexGroups(sources) };
   const searchData = [];
   for (const page of sources.values()) {
