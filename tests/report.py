@@ -6,6 +6,7 @@ Exits with status 1 if a test failed, or if one was skipped although TIER is `al
 
 import re
 import sys
+from collections import defaultdict
 from dataclasses import dataclass
 from pathlib import Path
 from xml.etree import ElementTree
@@ -49,19 +50,26 @@ def print_slowest(title: str, cases: list[Case]) -> None:
             print(f"{case.seconds:7.1f} s  {case.name}")
 
 
+def print_slowest_files(cases: list[Case]) -> None:
+    seconds: dict[str, float] = defaultdict(float)
+    for case in cases:
+        module = case.name.partition(" ")[0]
+        seconds[module.replace(".", "/") + ".py"] += case.seconds
+    print_slowest("files of client tests", [Case(name, total, False, None) for name, total in seconds.items()])
+
+
 def print_times(results: Path) -> None:
     print(f"\n{'wall':>9} {'CPU':>9}")
     for line in (results / "times").read_text().splitlines():
-        *seconds, name = line.split(" ", 3)
-        # The shell writes the locale's decimal separator.
-        wall, user, system = (float(number.replace(",", ".")) for number in seconds)
-        print(f"{wall:7.0f} s {user + system:7.0f} s  {name}")
+        wall, cpu, name = line.split(" ", 2)
+        print(f"{wall:>7} s {cpu:>7} s  {name}")
 
 
 def main(results: Path, tier: str) -> bool:
     rust, clients = read_cases(results, "rust"), read_cases(results, "clients")
     print_slowest("Rust tests", rust)
     print_slowest("client tests", clients)
+    print_slowest_files(clients)
     print_times(results)
     cases = rust + clients
     if not cases:

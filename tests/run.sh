@@ -46,14 +46,20 @@ failures=()
 
 # Tests that fuzz or simulate for as long as their variables specify.
 random_tests='test(every_target_stands_ten_minutes_of_mutations) | test(thousands_of_seeds_hold)'
-demo_test='test(the_demo_shows_what_it_says)'
+
+# Prints the CPU seconds that the whole machine has used. The shell's `time` would miss daemons, which nobody waits for.
+cpu_seconds() {
+    awk -v rate="$(getconf CLK_TCK)" '$1 == "cpu" { print int(($2 + $3 + $4 + $7 + $8) / rate) }' /proc/stat
+}
 
 # Prints the heading $1, runs the remaining arguments, and records their wall and CPU time.
 step() {
-    local step_name=$1 TIMEFORMAT="%R %U %S $1"
+    local step_name=$1 started=$SECONDS cpu_before
     shift
     printf '\n== %s (%ss)\n' "$step_name" "$SECONDS"
-    { time "$@" 2>&3; } 3>&2 2>>"$results/times"
+    cpu_before=$(cpu_seconds)
+    "$@"
+    echo "$((SECONDS - started)) $(($(cpu_seconds) - cpu_before)) $step_name" >>"$results/times"
 }
 
 # Records that the current step failed with the status $1. The status $2 means that the runner found no test.
