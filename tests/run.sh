@@ -130,8 +130,8 @@ pytest() {
     [ "$tier" = quick ] || tier_flags=(--timeout 3600)
     (
         cd tests/aws
-        SLUICE_BINARY="${TEST_PROGRAMS:-$CARGO_TARGET_DIR/debug}/sluice" python3 -B -m pytest -q --junit-xml "$run.xml" \
-            --numprocesses "$client_workers" --dist loadfile --no-loadscope-reorder "${tier_flags[@]}" "${arguments[@]}"
+        SLUICE_BINARY="${TEST_PROGRAMS:-$CARGO_TARGET_DIR/debug}/sluice" python3 -m pytest -q --junit-xml "$run.xml" \
+            --numprocesses "$client_workers" --dist loadgroup --no-loadscope-reorder "${tier_flags[@]}" "${arguments[@]}"
     ) || record_failure $? 5
 }
 

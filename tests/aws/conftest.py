@@ -1,5 +1,6 @@
-"""Fixtures that all tests share. Each worker has one cluster for many tests, so each creates its own resources."""
+"""Fixtures that all tests share. A cluster serves many tests, so each creates its own resources."""
 
+import contextlib
 import gc
 import os
 import socketserver
@@ -12,10 +13,11 @@ from pathlib import Path
 import pytest
 from harness import SLUICE, start_cluster
 from moto_support import start_moto
-from production_cluster import production  # noqa: F401
+from production_cluster import SharedProduction
 
 # With the default threshold, scanning botocore's models takes a quarter of the interpreter's time.
 gc.set_threshold(50_000)
+PRODUCTION_GROUP = pytest.mark.xdist_group("production")
 
 
 def report_server_error(server, request, address, report=socketserver.BaseServer.handle_error):
@@ -35,10 +37,33 @@ def pytest_collection_modifyitems(config, items):
     for item in items:
         if config.getoption("--skip-slow") and item.get_closest_marker("slow"):
             item.add_marker(pytest.mark.skip("slow tier"), append=False)
-    # An idle production cluster uses a quarter of a core, so its files run last. In each group, files with more tests start first.
-    sizes = Counter(item.path for item in items)
-    on_production = {item.path for item in items if "production" in item.fixturenames or "production" in item.name}
-    items.sort(key=lambda item: (item.path in on_production, -sizes[item.path], item.path))
+    running = [item for item in items if not item.get_closest_marker("skip")]
+    # The files on a production cluster go to one worker, so that only one such cluster uses CPU time.
+    on_production = {item.path for item in running if uses_production(item)}
+    for item in items:
+        if item.path in on_production:
+            item.add_marker(PRODUCTION_GROUP)
+    # The longest groups start first.
+    sizes = Counter(item.path for item in running)
+    items.sort(key=lambda item: (item.path not in on_production, -sizes[item.path], item.path))
+
+
+def uses_production(item):
+    """A test can also get the name of its fixture as a parameter."""
+    parameters = item.callspec.params.values() if hasattr(item, "callspec") else ()
+    return "production" in item.fixturenames or "production" in parameters
+
+
+@pytest.hookimpl(optionalhook=True)
+def pytest_xdist_make_scheduler(config, log):
+    """With `--dist loadgroup`, distributes the tests without a group by file instead of one by one."""
+    from xdist.scheduler import LoadGroupScheduling
+
+    class GroupOrFileScheduling(LoadGroupScheduling):
+        def _split_scope(self, nodeid):
+            return "production" if nodeid.endswith("@production") else nodeid.partition("::")[0]
+
+    return GroupOrFileScheduling(config, log) if config.getoption("dist") == "loadgroup" else None
 
 
 @pytest.hookimpl(optionalhook=True)
@@ -47,8 +72,9 @@ def pytest_xdist_setupnodes():
     os.environ["SLUICE_BINARY"] = SLUICE
 
 
-@pytest.fixture(scope="session")
+@pytest.fixture(scope="module")
 def cluster(tmp_path_factory):
+    """`sluice dev`. Per file, because a start costs less CPU time than idling through the files that do not use it."""
     log_path = tmp_path_factory.mktemp("cluster") / "dev.log"
     with start_cluster(log_path, "--control-nodes", "1", "--data-nodes", "1") as running:
         yield running
@@ -72,12 +98,30 @@ def addon_env(tmp_path_factory):
 
 @pytest.fixture(scope="module")
 def moto_cluster(tmp_path_factory, moto_url, addon_env):
-    """A cluster with the add-ons, which uses moto for the services that Sluice lacks. Per file, because an idle one uses CPU time."""
+    """A cluster with the add-ons, which uses moto for the services that Sluice lacks."""
     with start_cluster(tmp_path_factory.mktemp("moto-cluster") / "dev.log", "--aws-endpoint", moto_url, env=addon_env) as running:
         yield running
 
 
 @pytest.fixture(scope="session")
+def shared_production():
+    with contextlib.closing(SharedProduction()) as shared:
+        yield shared
+
+
+@pytest.fixture(scope="module")
+def production(shared_production, tmp_path_factory, moto_url, addon_env):
+    """The shared production cluster. A test must restore any cluster-wide setting that it changes."""
+    return shared_production.get(tmp_path_factory, moto_url, addon_env)
+
+
+@pytest.fixture(autouse=True)
+def stop_unused_production(request, shared_production):
+    if PRODUCTION_GROUP.mark not in request.node.own_markers:
+        shared_production.close()
+
+
+@pytest.fixture(scope="module")
 def apigateway(cluster):
     return cluster.client("apigateway")
 

@@ -23,7 +23,7 @@ def test_with_the_manuals_setting_a_redirect_stays_in_its_api(tmp_path):
     code = 'exports.handler = async (event) => event.rawPath == "/home" ? "home" : { statusCode: 302, headers: { location: "/home" } };'
     with start_cluster(tmp_path / "dev.log", "--control-nodes", "1", "--data-nodes", "1") as cluster:
         gateway = cluster.ready["gateway"][0]
-        (command,) = manual_commands("run-your-application.md", "--execute-api-url", {"http://execute-api.localhost:8080": "URL"})
+        (command,) = manual_commands("deploy/docs/run-your-application.md", "--execute-api-url", {"http://execute-api.localhost:8080": "URL"})
         cluster.cli(*command.replace("URL", gateway.replace("127.0.0.1", "execute-api.localhost")).split()[1:])
         arn = create_function(cluster.client("lambda"), Code={"ZipFile": archive({"index.js": code})})["FunctionArn"]
         endpoint = cluster.client("apigatewayv2").create_api(Name="site", ProtocolType="HTTP", Target=arn)["ApiEndpoint"]

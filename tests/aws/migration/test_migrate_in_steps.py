@@ -150,7 +150,7 @@ def test_the_manuals_commands_move_an_api(aws, tmp_path):
     with start_cluster(tmp_path / "target.log") as target:
 
         def follow(marker, substitutions, lines=slice(None)):
-            for command in manual_commands("migrating.md", marker, substitutions)[lines]:
+            for command in manual_commands("deploy/docs/migrating.md", marker, substitutions)[lines]:
                 target.cli(*shlex.split(command)[1:])
 
         follow("sluice check", source)

@@ -55,7 +55,7 @@ def loopback_only(test):
         if subprocess.run([*unshare, "true"], capture_output=True, check=False).returncode != 0:
             pytest.skip("cannot create a network namespace")
         name = os.environ["PYTEST_CURRENT_TEST"].split("::")[1].removesuffix(" (call)")
-        command = [*unshare, sys.executable, "-B", "-m", "pytest", "--verbosity=0", "-p", "no:cacheprovider", "-m", ""]
+        command = [*unshare, sys.executable, "-m", "pytest", "--verbosity=0", "-p", "no:cacheprovider", "-m", ""]
         command += ["--basetemp", fixtures["tmp_path"] / "n", f"{test.__code__.co_filename}::{name}"]
         environment = {name: value for name, value in os.environ.items() if not name.lower().endswith("_proxy")}
         environment |= {"SLUICE_BINARY": SLUICE, "LOOPBACK_ONLY": "1"}

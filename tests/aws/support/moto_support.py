@@ -24,7 +24,7 @@ def start_moto():
         with socket.socket() as probe:
             assert probe.connect_ex(("127.0.0.1", port)) == 0
 
-    command = [sys.executable, "-B", Path(__file__).with_name("strict_moto.py")]
+    command = [sys.executable, Path(__file__).with_name("strict_moto.py")]
     with subprocess.Popen(command, stdout=subprocess.DEVNULL, stderr=subprocess.DEVNULL, env=os.environ | {"MOTO_PORT": str(port)}) as process:
         try:
             eventually(is_listening, timeout=120)

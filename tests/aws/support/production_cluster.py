@@ -15,7 +15,6 @@ import urllib.request
 from concurrent.futures import ThreadPoolExecutor
 from http.client import HTTPConnection
 
-import pytest
 from botocore.config import Config
 from harness import SLUICE, Cluster, Response, aws_session, eventually
 from lambda_support import unique
@@ -23,13 +22,14 @@ from paths import ROOT
 from setup_support import Machine, free_ports, port_flags
 from streaming_support import certificate
 
-MANUAL = ROOT / "deploy/docs"
 API_DOMAIN = "execute-api.localhost"
+# Heartbeats are much of an idle cluster's CPU time. tests/e2e tests the default timing.
+RAFT_TIMING = "--set control.raft.heartbeat=500ms --set control.raft.election_min=1500ms --set control.raft.election_max=2500ms"
 
 
 def manual_commands(page, marker, substitutions):
     """Returns the commands of the first `sh` block of `page` that contains `marker`, except `sluice dev`."""
-    blocks = [block for block in re.findall(r"```sh\n(.*?)\n```", (MANUAL / page).read_text(), re.DOTALL) if marker in block]
+    blocks = [block for block in re.findall(r"```sh\n(.*?)\n```", (ROOT / page).read_text(), re.DOTALL) if marker in block]
     assert blocks, f"{page} has no sh block with `{marker}`"
     lines = re.sub(r"(^|\s)#.*", "", blocks[0].replace("\\\n", " ")).splitlines()
     text = "\n".join(line for line in lines if line.strip() and not line.startswith("sluice dev"))
@@ -82,7 +82,7 @@ class ProductionCluster(Cluster):
     def member(self, *flags):
         """Creates a team with these flags of `sluice team set`, and returns the cluster as its deployer uses it."""
         first, team = self.machines[0], unique("team")
-        commands = manual_commands("teams.md", "sluice team create", {"shop": team, " ann": f" {team}"})
+        commands = manual_commands("deploy/docs/teams.md", "sluice team create", {"shop": team, " ann": f" {team}"})
         *_, key = [first.json(command) for command in commands]
         if flags:
             self.cli("team", "set", team, *flags)
@@ -141,7 +141,7 @@ class ProductionCluster(Cluster):
 
 def connect_outside_services(machine, url):
     (machine.root / "secret.txt").write_text("outside-secret")
-    commands = manual_commands("run-your-application.md", "sluice credential create", {"KEY_ID": "OUTSIDEKEY", "https://services.example.com": url})
+    commands = manual_commands("deploy/docs/run-your-application.md", "sluice credential create", {"KEY_ID": "OUTSIDEKEY", "https://services.example.com": url})
     for command in commands:
         machine.run(command)
 
@@ -156,10 +156,10 @@ def start_production(directory, outside_url, environment, programs=None):
             stack.callback(machine.power_off)
         # The first machine binds every port on 127.0.0.1, so no concurrent cluster is given the same one.
         first, ports = machines[0], free_ports()
-        (init,) = manual_commands("operating.md", "sluice init", {"--machine 10.0.0.3": "--control-machine 10.0.0.3", "10.0.0.": "127.0.0."})
+        (init,) = manual_commands("deploy/docs/operating.md", "sluice init", {"--machine 10.0.0.3": "--control-machine 10.0.0.3", "10.0.0.": "127.0.0."})
         certificate_file, key_file = certificate(directory, f"*.{API_DOMAIN}")
         tls = f"--set data.tls.certificates={certificate_file} --set data.tls.keys={key_file}"
-        created = first.json(f"{init} {port_flags(ports)} {tls} --set data.cores=1 --set data.limits.functions=16")
+        created = first.json(f"{init} {port_flags(ports)} {tls} {RAFT_TIMING} --set data.cores=1 --set data.limits.functions=16")
         joins = {join["address"]: join["command"] for join in created["joinCommands"]}
         with ThreadPoolExecutor() as pool:
             list(pool.map(lambda machine: machine.run(joins[machine.address]), machines[1:]))
@@ -184,8 +184,19 @@ def start_production(directory, outside_url, environment, programs=None):
         yield cluster
 
 
-@pytest.fixture(scope="session")
-def production(tmp_path_factory, moto_url, addon_env):
-    """The shared production cluster. A test must restore any cluster-wide setting that it changes."""
-    with start_production(tmp_path_factory.mktemp("production"), moto_url, addon_env) as running:
-        yield running
+class SharedProduction:
+    """A production cluster that starts on demand, and serves consecutive files until it is closed."""
+
+    def __init__(self):
+        self._stack = contextlib.ExitStack()
+        self._cluster = None
+
+    def get(self, tmp_path_factory, outside_url, environment):
+        if self._cluster is None:
+            directory = tmp_path_factory.mktemp("production")
+            self._cluster = self._stack.enter_context(start_production(directory, outside_url, environment))
+        return self._cluster
+
+    def close(self):
+        self._cluster = None
+        self._stack.close()
