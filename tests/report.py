@@ -77,7 +77,8 @@ def main(results: Path, tier: str) -> bool:
 
     print()
     # Nextest counts these as passed.
-    returned_early = {line.split(":")[0]: line for line in (results / "skips").read_text().splitlines()}
+    skips = [line for path in results.glob("rust-*.skips") for line in path.read_text().splitlines()]
+    returned_early = {line.split(":")[0]: line for line in skips}
     missing = [f"SKIPPED {case.name}: {case.skip_reason}" for case in cases if case.skip_reason not in (None, SLOW_TIER)]
     missing += returned_early.values()
     failed = [f"FAILED {case.name}" for case in cases if case.has_failed]

@@ -1,26 +1,46 @@
 #!/usr/bin/env bash
 # Runs the tests, or one part of the checks. Each part installs its own tools in SLUICE_CACHE (default ~/.cache/sluice).
-#   tests/run.sh [--all]                        the Rust tests, then the tests with real clients
+#   tests/run.sh                                the Rust tests, then the tests with real clients
 #   tests/run.sh [--all] rust [ARGUMENT...]     the Rust tests; arguments, such as a part of a name, go to cargo-nextest
 #   tests/run.sh [--all] clients [ARGUMENT...]  the tests in tests/aws; arguments, such as file names, go to pytest
 #   tests/run.sh lint                           the formatter, the linters and the type checkers
 #   tests/run.sh semver                         compares the exported Rust interfaces with the last release
 #   tests/run.sh endurance                      fuzzing and the cluster simulation at full length
+#   tests/run.sh --all [--fresh] [--step NAME]...
+#                                               the release check, or some of its steps; repeats a recorded pass only with --fresh
 # --all adds the slow tier, and fails if a test is skipped.
 set -euo pipefail
 cd "$(dirname "$0")/.."
 
-usage() { sed -n '2,9s/^# //p' tests/run.sh; }
+usage() { sed -n '2,11s/^# //p' tests/run.sh; }
+usage_error() {
+    echo "error: $1" >&2
+    usage >&2
+    exit 2
+}
 
 tier=quick
+is_fresh=no
+requested_steps=()
 if [ "${1:-}" = --all ]; then
     tier=all
     shift
+    while [[ "${1:-}" == --fresh || "${1:-}" == --step ]]; do
+        if [ "$1" = --fresh ]; then
+            is_fresh=yes
+        else
+            [ -n "${2:-}" ] || usage_error "--step needs the name of a step"
+            requested_steps+=("$2")
+            shift
+        fi
+        shift
+    done
+    [[ $# -eq 0 || "$is_fresh ${#requested_steps[@]}" == "no 0" ]] || usage_error "--fresh and --step cannot be combined with: $*"
 fi
 case "$tier ${1:-} $#" in
     *"  0" | *" rust "* | *" clients "* | "quick lint 1" | "quick semver 1" | "quick endurance 1") ;;
     *" -h 1" | *" --help 1") usage && exit ;;
-    *) echo "error: unexpected arguments: $*" >&2 && usage >&2 && exit 2 ;;
+    *) usage_error "unexpected arguments: $*" ;;
 esac
 part=${1:-tests}
 [ $# -eq 0 ] || shift
@@ -32,9 +52,6 @@ part=${1:-tests}
 results=$(mktemp -d)
 trap 'jobs -pr | xargs -r kill; rm -rf "$results"' EXIT
 trap 'echo "tests/run.sh was interrupted" >&2; exit 130' INT
-# A Rust test that lacks a privilege or a tool appends `SKIPPED name: reason` to this file and returns.
-export SLUICE_SKIPS="$results/skips"
-touch "$SLUICE_SKIPS"
 # One commit, one verdict: only the long runs draw new cases for the property tests.
 [ "$tier" = all ] || [ "$part" = endurance ] || export PROPTEST_RNG_SEED="${PROPTEST_RNG_SEED:-1}"
 # Tests with real processes spend much of their time waiting, so more of them run than there are cores.
@@ -69,22 +86,29 @@ record_failure() {
     failures+=("$step_name$hint")
 }
 
+# Installs what the build needs, and then the tools of the functions that the arguments name.
+install_tools() {
+    local installer
+    sluice_install_packages iproute2 jq libfaketime zip
+    sluice_rocksdb
+    for installer in "$@"; do "$installer"; done
+}
+
 # Builds the targets that the arguments after `--` select, while the functions before it install their tools.
 build_and_install() {
-    local installers=() installer installing
+    local installers=() installing
     while [ "$1" != -- ]; do
         installers+=("$1")
         shift
     done
     shift
-    sluice_install_packages iproute2 jq libfaketime zip
-    sluice_rocksdb
-    (for installer in "${installers[@]}"; do "$installer"; done) &
+    install_tools
+    install_tools "${installers[@]}" &
     installing=$!
     sluice_build "$@"
     wait "$installing"
     # The tools are in the cache now, so this only sets their variables.
-    for installer in "${installers[@]}"; do "$installer"; done
+    install_tools "${installers[@]}"
 }
 
 # Builds the programs that the upgrade tests start.
@@ -98,15 +122,18 @@ build_other_releases() {
     export SLUICE_NEXT="$CARGO_TARGET_DIR/next/debug"
 }
 
-# Runs cargo-nextest with the given arguments, and shows every 25th passed test as progress.
+# Runs cargo-nextest with the given arguments, and shows every 25th passed test as progress. The command `follower` can read its output.
 nextest() {
     local run tier_flags=()
     run=$(mktemp "$results/rust-XXXX")
+    # A Rust test that lacks a privilege or a tool appends `SKIPPED name: reason` to this file and returns.
+    local -x SLUICE_SKIPS="$run.skips"
+    touch "$SLUICE_SKIPS"
     [ "$tier" = quick ] || tier_flags=(--profile all --run-ignored all)
     { cat tests/nextest.toml && printf '[profile.default.junit]\npath = "%s.xml"\n' "$run"; } >"$run.toml"
     # The summary counts a test that returns early as passed, so the totals of tests/report.py replace it.
     NEXTEST_TEST_THREADS=${NEXTEST_TEST_THREADS:-$rust_workers} cargo nextest run --color never --config-file "$run.toml" \
-        --locked --workspace --tests "${tier_flags[@]}" "$@" 2>&1 | tee "$run.log" |
+        --locked --workspace --tests "${tier_flags[@]}" "$@" 2>&1 | tee "$run.log" | ${follower:-cat} |
         grep --line-buffered -vP '^ +(Summary \[|PASS \[.*?\] \( *\d*(?<!00|25|50|75)/)' || record_failure $? 4
 }
 
@@ -188,17 +215,8 @@ case "$part $tier" in
         step "client tests" pytest
         ;;
     "tests all")
-        prepare sluice_quick_tools -- --tests
-        step "computation" nextest --filterset "not (package(sluice-e2e) | $random_tests)"
-        step "fuzzing and simulation" random_runs 10 100 "$(shuf -i 10000-999999999 -n 1)"
-        step "optimized programs" deploy/package/build.sh release
-        export TEST_PROGRAMS="$CARGO_TARGET_DIR/release"
-        # Optimized nodes mostly wait, and the five longest tests must not occupy every worker.
-        rust_workers=$((rust_workers * 2)) step "clusters" nextest --filterset "package(sluice-e2e) - $demo_test"
-        step "client tests" pytest -m "not timed"
-        step "client tests that measure time" pytest -m timed --numprocesses 0
-        step "demo" nextest --filterset "$demo_test"
-        step "exported interfaces" check_interfaces
+        . tests/release_check/steps.sh
+        release_check
         ;;
 esac
 

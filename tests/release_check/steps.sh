@@ -1,0 +1,136 @@
+#!/usr/bin/env bash
+# The steps of `tests/run.sh --all`, which sources this file. A step runs only its units that have no recorded pass for their inputs.
+# shellcheck disable=SC2154 # tests/run.sh sets the variables that this file does not.
+
+release_steps=(packages computation random clusters clients timed manual soak demo interfaces)
+passes="$SLUICE_CACHE/release-check"
+# Only one set of packages is stored. It is in the directory of its record, so that both are deleted together.
+checked_packages="$passes/packages"
+demo_test='test(the_demo_shows_what_it_says)'
+manual_tests=console/test_manual.py
+# Whether the packages match the sources; empty until a step needs them.
+has_packages=
+
+records() {
+    python3 tests/release_check/main.py "$results" "$@"
+}
+
+# Sets `pending` to the arguments of the runner $2 that select the unrecorded units of the step $1. Fails if there are none.
+# `--fresh` applies only to the steps that were requested, not to the packages that they need.
+plan() {
+    local flags=("${@:3}")
+    [[ "$is_fresh" = no || " ${requested_steps[*]} " != *" $1 "* ]] || flags=(--fresh)
+    if ! records plan "$1" "$2" "${flags[@]}" >"$results/pending"; then
+        record_failure 1
+        return 1
+    fi
+    mapfile -t pending <"$results/pending"
+    [ ${#pending[@]} -gt 0 ] || echo "already passed"
+    [ ${#pending[@]} -gt 0 ]
+}
+
+# Runs the remaining arguments as the step $1, unless it has passed.
+check_command() {
+    local name=$1 pending
+    shift
+    plan "$name" command || return 0
+    if "$@"; then records pass "$name"; else record_failure $?; fi
+}
+
+# Runs the Rust tests of the filterset $3 as the step $1, on the programs $2: `packaged` or `unoptimized`.
+check_rust() {
+    local name=$1 programs=$2 filter=$3 pending
+    cargo nextest list --locked --workspace --tests --run-ignored all --filterset "$filter" --message-format json \
+        --cargo-quiet >"$results/listing.json"
+    plan "$name" nextest || return 0
+    if [ "$programs" = packaged ]; then
+        use_packages || return 0
+        build_other_releases
+    fi
+    follower="records follow $name" nextest --filterset "($filter) & (${pending[0]})"
+}
+
+# Like check_rust, for the client tests that the remaining arguments select.
+check_clients() {
+    local name=$1 programs=$2 pending
+    shift 2
+    rm -f "$results/listing.json"
+    # A file that cannot be imported is in the list, and fails below.
+    (cd tests/aws && SLUICE_BINARY="$CARGO_TARGET_DIR/debug/sluice" python3 -m pytest -p check_plugin --collect-only \
+        --list-to="$results/listing.json" "$@" >/dev/null) || true
+    plan "$name" pytest || return 0
+    if [ "$programs" = packaged ]; then
+        use_packages || return 0
+        sluice_released_programs
+    fi
+    pytest -p check_plugin --results="$results" --record-step="$name" "$@" "${pending[@]}"
+}
+
+build_packages() {
+    rm -rf "$checked_packages" && mkdir -p "$checked_packages/programs" &&
+        env -u PYTHONPATH -u NODE_PATH deploy/package.sh --output "$checked_packages/files" &&
+        tar -xzf "$checked_packages"/files/sluice-*.tar.gz -C "$checked_packages/programs" --strip-components=2 --wildcards 'sluice-*/bin/sluice*'
+}
+
+# Builds the packages unless they are current, and makes the tests start their programs.
+use_packages() {
+    local pending flags=()
+    if [ -z "$has_packages" ]; then
+        [ -x "$checked_packages/programs/sluice" ] || flags=(--fresh)
+        has_packages=yes
+        if plan packages command "${flags[@]}"; then
+            build_packages && records pass packages || has_packages=no
+        fi
+    fi
+    if [ "$has_packages" = no ]; then
+        failures+=("$step_name (the packages could not be built)")
+        return 1
+    fi
+    export TEST_PROGRAMS="$checked_packages/programs"
+}
+
+soak() {
+    use_packages && python3 tests/soak/soak.py "$TEST_PROGRAMS/sluice"
+}
+
+check_step() {
+    # Only use_packages selects other programs than the unoptimized ones.
+    unset TEST_PROGRAMS
+    case "$1" in
+        packages) use_packages || true ;;
+        computation) check_rust computation unoptimized "not (package(sluice-e2e) | $random_tests)" ;;
+        random)
+            local first_seed
+            first_seed=$(shuf -i 10000-999999999 -n 1)
+            echo "fuzzing each target for 10 s; simulating 100 seeds from $first_seed"
+            FUZZ_SECONDS=10 SLUICE_SIM_SEEDS=100 SLUICE_SIM_FROM=$first_seed check_rust random unoptimized "$random_tests"
+            ;;
+        clusters)
+            # Optimized nodes mostly wait, and the five longest tests must not occupy every worker.
+            rust_workers=$((rust_workers * 2)) check_rust clusters packaged "package(sluice-e2e) - $demo_test"
+            ;;
+        clients) check_clients clients packaged -m "not timed" --ignore "$manual_tests" ;;
+        timed) client_workers=0 check_clients timed packaged -m timed --ignore "$manual_tests" ;;
+        # A changed page does not rebuild the packages, so only the unoptimized programs are sure to embed the current manual.
+        manual) check_clients manual unoptimized "$manual_tests" ;;
+        soak) check_command soak soak ;;
+        demo) check_rust demo unoptimized "$demo_test" ;;
+        interfaces) check_command interfaces tests/semver.sh ;;
+    esac
+}
+
+# Runs the steps in `requested_steps`, or all of them.
+release_check() {
+    local name
+    [ ${#requested_steps[@]} -gt 0 ] || requested_steps=("${release_steps[@]}")
+    for name in "${requested_steps[@]}"; do
+        [[ " ${release_steps[*]} " == *" $name "* ]] || usage_error "unknown step \`$name\`; the steps are: ${release_steps[*]}"
+    done
+    step "tools" install_tools sluice_slow_tools
+    records start "$passes"
+    step "build" sluice_build --tests
+    for name in "${requested_steps[@]}"; do
+        step "$name" check_step "$name"
+    done
+    records summary "${requested_steps[@]}" || failures+=("not every step has a pass for this tree")
+}
