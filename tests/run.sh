@@ -179,9 +179,13 @@ lint() {
         # Advisories need the network: `cargo deny check advisories` belongs to a release.
         step "licences, bans and sources of dependencies" cargo deny --locked check licenses bans sources
     fi
-    sluice_install_packages
-    sluice_rocksdb
-    step "clippy" cargo clippy --locked --workspace --all-targets -- -D warnings
+    if [ "${RUSTC_WORKSPACE_WRAPPER:-}" = clippy-driver ]; then
+        step "clippy, build and tools" build_and_install sluice_quick_tools -- --all-targets
+    else
+        sluice_install_packages
+        sluice_rocksdb
+        step "clippy" cargo clippy --locked --workspace --all-targets -- -D warnings
+    fi
 }
 
 # Builds the targets and installs the tools that the arguments of build_and_install name, and those of the tier.
