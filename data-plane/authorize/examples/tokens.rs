@@ -1,4 +1,4 @@
-//! Measures JWT verification with a cached key: `cargo run --release -p sluice-authorize --example speed`.
+//! Measures JWT verification with a cached key: `cargo run --release -p sluice-authorize --example tokens`.
 
 #![expect(clippy::print_stdout, reason = "the figure is what this is for")]
 
