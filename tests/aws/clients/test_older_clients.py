@@ -59,6 +59,7 @@ def test_env_names_the_cluster_and_no_secret(production, tmp_path):
     assert not any(secret in str(member.cli("env")) for secret in (member.key["secretAccessKey"], member.key["accessKeyId"]))
 
 
+@pytest.mark.slow
 @loopback_only
 def test_serverless_3_and_a_bundled_sdk_reach_the_cluster(tmp_path, addon_env):
     project, tools = tmp_path / "project", programs()

@@ -45,6 +45,7 @@ def run_steps(cluster, cli_version, steps, directory):
             assert any(re.fullmatch(pattern, one) for one in lines), f"{commands}\nprinted\n{output}\ninstead of\n{expected}"
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("cli_version", [1, pytest.param(2, marks=pytest.mark.slow)])
 def test_the_aws_cli_runs_the_tutorial(cluster, cli_version, tmp_path):
     start, *steps = re.findall(r"```sh\n(.*?)\n```\n(?:\n```text\n(.*?)\n```)?", TUTORIAL, re.DOTALL)

@@ -62,6 +62,7 @@ class Zappa:
         return done.stdout
 
 
+@pytest.mark.slow
 @loopback_only
 def test_zappa_deploys_updates_and_undeploys(tmp_path, addon_env):
     with start_moto() as moto, start_production(tmp_path, moto, addon_env) as cluster:

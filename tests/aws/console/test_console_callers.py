@@ -18,6 +18,7 @@ FORMULA = "=cmd|' /C calc'!A0"
 DISGUISED_FORMULA = " \N{FULLWIDTH EQUALS SIGN}1+1"
 
 
+@pytest.mark.slow
 def test_hostile_identities_stay_text_and_keys_rotate(cluster, tmp_path):
     with start_caller_api(cluster.cli, tmp_path) as (api, _), start_provider() as provider, start_backend() as backend:
         plan = cluster.cli("plan", "create", unique("plan"), "--quota", "5/month", "--per", "principal")["id"]

@@ -43,6 +43,7 @@ def test_only_the_handshake_of_a_websocket_api_gets_the_authorizer(cluster, serv
     assert {route["RouteKey"]: route["AuthorizationType"] for route in routes} == {"$connect": "CUSTOM", "send": "NONE"}
 
 
+@pytest.mark.slow
 def test_each_path_gets_its_own_cached_response(cluster, apigateway, api, server):
     proxy = {"type": "HTTP_PROXY", "integrationHttpMethod": "GET", "uri": f"http://{server.address}"}
     add_route(apigateway, api, "signed", proxy, authorizationType="AWS_IAM")

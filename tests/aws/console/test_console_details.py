@@ -54,6 +54,7 @@ def create_rollouts(cluster, directory, server):
     return eventually(fail)
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("every_view", [False, pytest.param(True, marks=pytest.mark.slow)])
 def test_pages_show_owners_grants_rollouts_and_the_causes_of_failures(tmp_path, every_view):
     with start_server() as server, start_cluster(tmp_path / "dev.log") as cluster:

@@ -53,6 +53,7 @@ def operation(*parameters, **members):
     return {"parameters": declared, "responses": {"200": {"description": "ok"}}, **members}
 
 
+@pytest.mark.slow
 def test_the_stage_form_previews_cache_keys_and_tools(cluster, tmp_path):
     paths = {"/emails": {"get": operation(("query", "after"), operationId="listEmails"), "post": operation(operationId="sendEmail")}}
     security = {"security": [{"bearer": []}], "components": {"securitySchemes": {"bearer": {"type": "http", "scheme": "bearer"}}}}
@@ -65,6 +66,7 @@ def test_the_stage_form_previews_cache_keys_and_tools(cluster, tmp_path):
     assert url == f"{cluster.gateway}/_aws/execute-api/{api_id}/prod/@mcp"
 
 
+@pytest.mark.slow
 def test_the_review_puts_removals_first_and_repeats_a_rejected_rollout(cluster, apigateway, tmp_path, server):
     paths = {f"/users/{{name{number}}}/part{number}": {"get": operation(("path", f"name{number}"))} for number in range(5)}
     paths |= {"/search": {"get": operation()}, "/compare/{base}...{head}": {"get": operation(("path", "base"), ("path", "head"))}}

@@ -40,12 +40,14 @@ def assert_needs_key(cluster, api_id, path, key):
     assert [cluster.invoke(api_id, path, headers=headers).status for headers in [{}, {"x-api-key": key}]] == [403, 200]
 
 
+@pytest.mark.slow
 def test_an_http_api_with_its_function_and_stage_takes_seven_clicks(cluster):
     result = run("httpApi", cluster, name="My shop")
     assert (result["clicks"], result["changes"]) == (7, 1)
     assert request(result["url"] + "/any/path").json() == {"message": "Hello from Sluice"}
 
 
+@pytest.mark.slow
 def test_protecting_a_method_with_a_new_key_and_plan_takes_seven_clicks(cluster, apigateway):
     api = apigateway.create_rest_api(name="orders")
     add_route(apigateway, api, "orders")
@@ -80,6 +82,7 @@ def test_a_team_member_completes_both_workflows_on_a_follower(tmp_path):
         assert len(nodes.cli("team", "objects", "shop")["items"]) == 4
 
 
+@pytest.mark.slow
 def test_a_websocket_api_is_tried_live(cluster):
     run("webSocket", cluster, name="chat")
 

@@ -118,6 +118,7 @@ def test_a_function_invokes_another_as_far_as_its_role_allows(any_cluster):
     assert (response["Payload"], response["ExecutedVersion"]) == ([{"n": 7}, callee, None], "$LATEST")
 
 
+@pytest.mark.slow
 def test_invoke_has_lambdas_options_and_errors(production):
     callee = create_callee(production)
     functions = production.client("lambda")
@@ -147,6 +148,7 @@ def test_invoke_has_lambdas_options_and_errors(production):
     caller.expect("TooManyRequestsException", "lambda", "invoke", FunctionName=caller.name)
 
 
+@pytest.mark.slow
 def test_the_sdk_for_javascript_finds_the_cluster(production):
     callee, role, name = create_callee(production), Caller(production, ("Allow", "*", "*")).name, unique("js")
     create_parameters(production, {name: "red"})
@@ -154,6 +156,7 @@ def test_the_sdk_for_javascript_finds_the_cluster(production):
     assert invoke(production.client("lambda"), name, {"FunctionName": callee, "Name": name}) == [[{}, callee, None], "red", name, True]
 
 
+@pytest.mark.slow
 def test_a_loop_of_invocations_ends(production):
     looping = Caller(production, ("Allow", "lambda:InvokeFunction", "*"), code=LOOP)
     looping.functions.put_function_concurrency(FunctionName=looping.name, ReservedConcurrentExecutions=1)
@@ -161,6 +164,7 @@ def test_a_loop_of_invocations_ends(production):
     expect_log(production, looping.name, "stopped at 16")
 
 
+@pytest.mark.slow
 def test_other_names_and_remote_functions_are_called_with_a_credential(production, tmp_path):
     with contextlib.ExitStack() as stack:
         url, received = start_service(stack)
@@ -180,6 +184,7 @@ def test_other_names_and_remote_functions_are_called_with_a_credential(productio
         eventually(lambda: assert_equal(caller.invoke(caller.name).get("Payload"), f"/explicit/2015-03-31/functions/{caller.name}/invocations"))
 
 
+@pytest.mark.slow
 def test_parameters_of_stacks_hide_and_join_outside_ones(production, outside):
     path = unique("/shop")
     create_parameters(production, {f"{path}/a": "stack a", f"{path}/b": "stack b", f"{path}/deep/c": "stack c"})
@@ -207,6 +212,7 @@ def test_parameters_of_stacks_hide_and_join_outside_ones(production, outside):
     assert outside("ssm").get_parameter(Name=f"{path}/e")["Parameter"]["Value"] == "written"
 
 
+@pytest.mark.slow
 def test_management_calls_need_a_grant_and_the_roles_policies(any_cluster, outside):
     caller, name = Caller(any_cluster, ("Allow", "apigateway:POST", "arn:aws:apigateway:*::/apikeys")), unique("key")
     denied = caller.expect("AccessDeniedException", "apigateway", "create_api_key", name=name)
@@ -226,6 +232,7 @@ def test_management_calls_need_a_grant_and_the_roles_policies(any_cluster, outsi
     assert "no management grant" in caller.call("apigateway", "create_api_key", name=name)["Message"]
 
 
+@pytest.mark.slow
 def test_a_grant_lists_the_functions_and_versions_that_have_its_role(production):
     caller, other = Caller(production), Caller(production)
     grant = ("iam", "grant", "create", "--function-role", caller.name, "--role", "viewer")
@@ -235,6 +242,7 @@ def test_a_grant_lists_the_functions_and_versions_that_have_its_role(production)
     assert production.cli(*grant)["functions"] == [f"{caller.name}:{version}"]
 
 
+@pytest.mark.slow
 def test_the_endpoint_closes_connections_that_identify_no_function(production):
     caller = Caller(production)
     url = urlsplit(eventually(lambda: invoke(caller.functions, caller.name))["AWS_ENDPOINT_URL_LAMBDA"])

@@ -75,6 +75,7 @@ def functions(production):
         function.client.delete_function(FunctionName=function.name)
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize(
     ("language", "code", "expected"),
     [
@@ -112,6 +113,7 @@ def test_a_response_survives_an_immediate_exit(cluster):
     assert [result.get("path") for result in results] == ["last", "/own"] * 24
 
 
+@pytest.mark.slow
 def test_an_idle_process_that_writes_is_replaced(functions):
     function = functions["python"]
     code = "threading.Timer(0.5, lambda: (print('writing'), send(frame(b'{}')[:6]))).start()"
@@ -131,6 +133,7 @@ def test_large_events_and_responses(functions, language, code):
     function.assert_serves()
 
 
+@pytest.mark.slow
 def test_a_call_runs_to_its_end_after_its_client_disconnects(functions):
     function = functions["python"]
     process = function.assert_serves()

@@ -96,6 +96,7 @@ def deliver_whole_batches(worker):
     worker.intercept = receive
 
 
+@pytest.mark.slow
 def test_only_failed_messages_return(start):
     worker = start(timeout=2)
     results = iter([lambda _: "raise", lambda _: {"batchItemFailures": [{"itemIdentifier": "unknown"}]}, failures])
@@ -108,6 +109,7 @@ def test_only_failed_messages_return(start):
     assert worker.log().count("the whole batch has failed") == 1
 
 
+@pytest.mark.slow
 def test_a_fifo_group_is_repeated_in_order_from_its_failed_message(start):
     worker = start(timeout=2, suffix=".fifo")
     worker.handle = lambda event: failures(event["Records"][1]) if len(worker.events) == 1 else None
@@ -120,6 +122,7 @@ def test_a_fifo_group_is_repeated_in_order_from_its_failed_message(start):
     assert attributes["MessageDeduplicationId"] == hashlib.sha256(b"a").hexdigest()
 
 
+@pytest.mark.slow
 def test_a_failing_service_causes_no_duplicates(start):
     worker = start()
     polls, deletions = itertools.count(), itertools.count()
@@ -142,6 +145,7 @@ def test_a_failing_service_causes_no_duplicates(start):
     assert sorted(map(int, worker.received())) == list(range(30))
 
 
+@pytest.mark.slow
 def test_a_queue_that_cannot_be_polled_is_a_problem_and_is_logged_once(start, production):
     worker = start(marked=False)
     worker.connect()
@@ -199,6 +203,7 @@ def test_a_window_collects_a_batch_and_an_event_has_at_most_6_mb(start):
     assert max(len(event["Records"]) for event in worker.events) == 6 * 2**20 // 501_000
 
 
+@pytest.mark.slow
 def test_disabling_leaves_messages_in_the_queue_and_restarts_no_process(start, production):
     worker = start()
     worker.functions.put_function_concurrency(FunctionName=worker.name, ReservedConcurrentExecutions=1)
@@ -233,6 +238,7 @@ def test_an_idle_mapping_rarely_calls_a_service_that_ignores_the_wait_time(start
     assert worker.calls.total() - before <= 4 * len(NODES)
 
 
+@pytest.mark.slow
 def test_a_node_takes_only_messages_that_it_has_a_process_for(start, production):
     worker = start(cluster=(member := production.member("--max-function-processes", "4")), marked=False)
     production.cli("team", "set", member.team, "--allowed-networks", "127.0.0.0/8")
@@ -308,6 +314,7 @@ def test_the_maximum_concurrency_holds_across_failures(start, production):
     assert worker.peak == 3
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("count", [30, pytest.param(1000, marks=pytest.mark.slow)])
 def test_a_killed_node_loses_no_message(start, production, count):
     worker = start(timeout=4 if count < 100 else 15)

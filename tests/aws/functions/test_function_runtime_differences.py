@@ -47,6 +47,7 @@ def start_nodes(directory, *flags, path=os.environ["PATH"]):
         yield (control, boto3.client("lambda", endpoint_url=control.urls["http"], region_name="us-east-1"))
 
 
+@pytest.mark.slow
 def test_a_mismatch_is_a_warning_and_a_problem_and_explains_a_failed_start(production):
     member = production.member()
     name, client = unique(member.team), member.client("lambda")
@@ -154,6 +155,7 @@ def test_the_locale_exists_and_is_utf8(production):
     assert invoke(client, name) == [expected] * 2
 
 
+@pytest.mark.slow
 def test_extensions_are_problems_but_a_package_of_that_name_is_not(production):
     client, names = production.client("lambda"), [unique("f") for _ in range(3)]
     layer = publish_layer(client, unique("layer"), {"extensions/probe": "#!/bin/sh"})
@@ -168,6 +170,7 @@ def test_extensions_are_problems_but_a_package_of_that_name_is_not(production):
         client.delete_function(FunctionName=name)
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("path", ["2020-01-01/extension/register", "2020-08-15/logs", "2022-07-01/telemetry"])
 def test_a_call_of_an_api_for_extensions_is_explained(production, path):
     client, name = production.client("lambda"), unique("f")
@@ -195,6 +198,7 @@ LISTENERS = {
 }
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("case", LISTENERS)
 def test_a_port_collision_is_explained(production, case):
     client, name, (runtime, file, source) = (production.client("lambda"), unique("f"), LISTENERS[case])

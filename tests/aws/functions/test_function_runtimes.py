@@ -68,6 +68,7 @@ def test_java_example_needs_no_library(client, create_java):
     assert invoke(client, "java-example", {"path": "/", "queryStringParameters": {"name": "é"}})["body"] == "Hello, é!"
 
 
+@pytest.mark.slow
 def test_java_request_handler_binds_generic_beans_and_records(cluster, client, classes, create_java):
     create_java("java-orders", "Handlers$Orders", {"lib/core.jar": archive(read_tree(classes / "com", "com/"))})
     same = {"data": "AQI=", "totals": {"1": [2**40]}, "paid": True, "URL": "u"}
@@ -79,6 +80,7 @@ def test_java_request_handler_binds_generic_beans_and_records(cluster, client, c
     assert "handled by java-orders" in json.dumps(cluster.cli("function", "logs", "java-orders"))
 
 
+@pytest.mark.slow
 def test_java_stream_and_static_handlers_use_a_layer(client, classes, create_java):
     layer = publish_layer(client, "java-core", {"java/lib/core.jar": archive(read_tree(classes / "com", "com/"))})
     event = {"text": 'é😀"\\\n\x01' * 20_000, "values": [1, -(2**40), 1.5, None, True, {}, []]}
@@ -87,6 +89,7 @@ def test_java_stream_and_static_handlers_use_a_layer(client, classes, create_jav
         assert invoke(client, name, event) == event
 
 
+@pytest.mark.slow
 def test_java_errors_have_lambdas_format(client, create_java):
     create_java("java-errors", "Handlers::overloaded")
     error = invoke(client, "java-errors", "Unauthorized")
@@ -98,6 +101,7 @@ def test_java_errors_have_lambdas_format(client, create_java):
         assert message in invoke(client, "java-errors")["errorMessage"]
 
 
+@pytest.mark.slow
 def test_java_json_parser_survives_mutated_input(classes):
     assert subprocess.run(["java", "-cp", classes, "sluice.runtime.JsonFuzz"], check=False, timeout=300).returncode == 0
 

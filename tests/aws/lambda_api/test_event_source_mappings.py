@@ -80,6 +80,7 @@ def test_a_mapping_is_created_listed_updated_moved_and_deleted(client):
     assert error_of(client.get_event_source_mapping, UUID=uuid)[1] == MISSING
 
 
+@pytest.mark.slow
 def test_invalid_and_unsupported_settings_are_rejected(client):
     valid = {"FunctionName": worker(client), "EventSourceArn": queue("jobs"), "Enabled": False}
     for members, expected_code, text in [
@@ -101,6 +102,7 @@ def test_invalid_and_unsupported_settings_are_rejected(client):
     assert found_code == "ResourceConflictException" and uuid in message
 
 
+@pytest.mark.slow
 def test_another_team_cannot_see_change_or_claim_a_mapping(production, client, tmp_path):
     name, outsider = worker(client), production.member()
     mapping = client.create_event_source_mapping(FunctionName=name, EventSourceArn=queue("jobs"), Enabled=False)
@@ -151,6 +153,7 @@ def exported(cluster, name):
     return found.get("items", [found])[0]["spec"]
 
 
+@pytest.mark.slow
 def test_files_and_commands_retain_mappings_without_false_differences(member, client, tmp_path):
     name = worker(client)
 
@@ -183,6 +186,7 @@ def test_files_and_commands_retain_mappings_without_false_differences(member, cl
     assert listed(client) == []
 
 
+@pytest.mark.slow
 def test_a_stack_updates_moves_replaces_and_rolls_back_a_mapping(member, client):
     role = f"arn:aws:iam::{ACCOUNT}:role/{unique('role')}"
 

@@ -275,6 +275,7 @@ def test_invalid_logging_settings_are_rejected(cluster, tmp_path):
     assert applying(cluster, tmp_path, lambdaSettings={"logFormat": "JSON", "systemLogLevel": "WARN"}).returncode == 0
 
 
+@pytest.mark.slow
 def test_a_team_cannot_use_the_group_of_another_owners_version(production, tmp_path):
     bank, shop, group = production.member(), production.member(), unique("/bank")
     function = Function(bank, LoggingConfig={"LogGroup": group})

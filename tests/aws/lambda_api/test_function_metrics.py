@@ -117,6 +117,7 @@ def test_every_kind_of_call_is_counted(production):
     assert statistic(production, "Invocations", FunctionName=name) == 4
 
 
+@pytest.mark.slow
 def test_a_queues_batch_is_one_invocation(production, moto_url, tmp_path):
     with start_worker(production, moto_url, tmp_path) as worker:
         worker.create_queue()
@@ -126,6 +127,7 @@ def test_a_queues_batch_is_one_invocation(production, moto_url, tmp_path):
         wait_for_sums(production, worker.name, Invocations=len(worker.events), Errors=0, Throttles=0)
 
 
+@pytest.mark.slow
 def test_a_call_from_another_function_counts_for_the_callee(production):
     role, iam, callee = unique("caller"), production.client("iam"), create(production)["FunctionName"]
     trust = {"Effect": "Allow", "Principal": {"Service": "lambda.amazonaws.com"}, "Action": "sts:AssumeRole"}
@@ -138,6 +140,7 @@ def test_a_call_from_another_function_counts_for_the_callee(production):
     wait_for_sums(production, caller, Invocations=1, Errors=0)
 
 
+@pytest.mark.slow
 def test_a_failed_initialization_and_a_timeout_are_errors(production):
     for source in ["raise ImportError", HANDLER]:
         name = create(production, source, Timeout=1)["FunctionName"]
@@ -145,6 +148,7 @@ def test_a_failed_initialization_and_a_timeout_are_errors(production):
         wait_for_sums(production, name, Invocations=1, Errors=1)
 
 
+@pytest.mark.slow
 def test_concurrency_covers_all_nodes_and_a_call_that_gets_no_process_is_a_throttle(production):
     created = create(production)
     name = created["FunctionName"]
@@ -171,6 +175,7 @@ def wait_for_states(cluster, **expected):
     eventually(check, timeout=150)
 
 
+@pytest.mark.slow
 def test_alarms_fire_and_a_team_gets_only_the_metrics_of_its_own_time(production):
     shop, name = production.member(), unique("moved")
     own, later, native = (unique(prefix) for prefix in ("own", "later", "native"))
@@ -208,6 +213,7 @@ def test_an_alarm_fires_after_a_change_of_leader(production):
     production.client("cloudwatch").delete_alarms(AlarmNames=[name])
 
 
+@pytest.mark.slow
 def test_an_alarm_on_a_remote_function_warns(production):
     name = unique("remote")
     production.cli("function", "create", name, "--endpoint", "http://127.0.0.1:9")

@@ -41,6 +41,7 @@ def test_only_the_owner_sees_what_nodes_report_about_a_function(production, memb
     assert not codes(production.member(), name)
 
 
+@pytest.mark.slow
 def test_a_dead_letter_queue_is_a_warning_and_a_problem(member, name):
     client, code = member.client("lambda"), "function-dead-letter-unsupported"
     create_function(client, name, ONE, DeadLetterConfig={"TargetArn": f"arn:aws:sqs:us-east-1:{ACCOUNT}:dead"})
@@ -51,6 +52,7 @@ def test_a_dead_letter_queue_is_a_warning_and_a_problem(member, name):
     assert code not in codes(member, name)
 
 
+@pytest.mark.slow
 def test_a_poll_that_outlasts_its_mapping_is_processed(production, moto_url, tmp_path):
     with start_worker(production, moto_url, tmp_path) as worker:
         polling, disabled = threading.Event(), threading.Event()
@@ -72,6 +74,7 @@ def test_a_poll_that_outlasts_its_mapping_is_processed(production, moto_url, tmp
         assert worker.received() == ["a"]
 
 
+@pytest.mark.slow
 def test_the_error_for_a_granted_role_names_the_remedy(production, member):
     iam, role = member.client("iam"), unique("granted")
     iam.create_role(RoleName=role, AssumeRolePolicyDocument=json.dumps(TRUST))
@@ -83,6 +86,7 @@ def test_the_error_for_a_granted_role_names_the_remedy(production, member):
     iam.delete_role(RoleName=role)
 
 
+@pytest.mark.slow
 def test_the_log_notes_dropped_output(member, name):
     client, note = member.client("lambda"), "Older output was dropped"
     create_function(client, name, {"app.py": "def handler(lines, _): print(('x' * 999 + '\\n') * lines, end='')"})

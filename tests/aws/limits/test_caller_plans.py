@@ -3,6 +3,7 @@
 import json
 from types import SimpleNamespace
 
+import pytest
 from files_support import effects, write
 from harness import eventually
 from lambda_support import unique
@@ -60,6 +61,7 @@ def test_a_full_plan_is_a_problem_and_still_serves_its_callers(production, tmp_p
     assert "would have 1000002 callers" in shop.run("plan", "create", plan, "--per", "iam", "--max-callers", "1000000").stderr
 
 
+@pytest.mark.slow
 def test_the_plans_by_caller_of_a_stage_have_one_owner(production):
     shop, default, generous = production.member(), unique("plan"), unique("plan")
     api = deploy_iam_api(shop.client("apigateway"))

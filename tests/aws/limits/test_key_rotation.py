@@ -75,6 +75,7 @@ def test_both_values_share_one_limit_and_no_other_writer_undoes_the_rotation(sho
     stack.delete()
 
 
+@pytest.mark.slow
 def test_a_key_in_use_is_a_problem_before_it_expires_and_is_rejected_afterwards(shop):
     used, unused = (shop.cli("key", "create", name, "--expires", "2d") for name in ("used", "unused"))
     for key in (used, unused):

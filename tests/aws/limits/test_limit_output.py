@@ -2,6 +2,7 @@
 
 import json
 
+import pytest
 from files_support import document, write
 from lambda_support import unique
 
@@ -14,6 +15,7 @@ def test_a_file_that_ends_the_limits_of_callers_causes_a_warning(production, tmp
     assert "caller-limits-removed" in json.dumps(shop.cli("apply", "-f", write(tmp_path, document("UsagePlan", plan))))
 
 
+@pytest.mark.slow
 def test_a_new_value_is_printed_with_its_deadlines(production):
     shop = production.member()
     assert "the key expires at 2099-03-31" in shop.run("key", "create", "bob", "--expires", "2099-03-31T00:00:00Z", "-o", "table").stderr

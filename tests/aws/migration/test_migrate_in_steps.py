@@ -94,6 +94,7 @@ def test_a_member_moves_the_gateway_then_the_functions_and_goes_back(member, aws
     aws.functions.delete_function(FunctionName=name)
 
 
+@pytest.mark.slow
 def test_all_api_types_call_the_arn_and_not_the_function_of_that_name(production, aws, tmp_path):
     name, credential, v2 = create_function(production.client("lambda"))["FunctionName"], unique("invoker"), aws.cluster.client("apigatewayv2")
     arn, check = (f"arn:aws:lambda:{region}:123456789012:function:{name}" for region in ("eu-west-1", "us-west-2"))
@@ -218,6 +219,7 @@ def wait_for(read, expected):
     eventually(check)
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize(("period", "offset"), [("DAY", 0), ("WEEK", 5), ("MONTH", 27)])
 def test_keys_have_the_same_remaining_quota(member, aws, period, offset):
     plan = Plan(aws, period, offset)
@@ -230,6 +232,7 @@ def test_keys_have_the_same_remaining_quota(member, aws, period, offset):
     assert plan.migrate(member) == ["changed", "unchanged", None] and plan.usage(member) == (15, 85)
 
 
+@pytest.mark.slow
 def test_an_impossible_count_is_not_imported(member, aws):
     plan = Plan(aws, "DAY")
     plan.daily[0] = {today(): 2**63}

@@ -86,6 +86,7 @@ def test_any_allowed_type_is_created_updated_and_deleted(production, stack, outs
     assert ids["Stream"] not in outside("kinesis").list_streams()["StreamNames"]
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("value", [ref("Policy"), pytest.param(attribute("Policy", "Id"), marks=pytest.mark.slow)])
 def test_a_type_that_the_outside_service_skips_is_not_reported_as_created(stack, value):
     policy = resource("SQS::QueuePolicy", Queues=["jobs"], PolicyDocument={"Statement": []})
@@ -94,6 +95,7 @@ def test_a_type_that_the_outside_service_skips_is_not_reported_as_created(stack,
     assert "CREATE_COMPLETE" not in [event["ResourceStatus"] for event in stack.events()]
 
 
+@pytest.mark.slow
 def test_any_outside_type_can_be_mapped_without_a_permission(production):
     allow(production, ["none"])
     existing = {"Metadata": {"Sluice": {"Existing": {"PhysicalId": "us-east-1_Abc", "Arn": "the-arn"}}}}
@@ -105,6 +107,7 @@ def test_any_outside_type_can_be_mapped_without_a_permission(production):
     stack.delete()
 
 
+@pytest.mark.slow
 def test_the_change_set_names_what_cannot_work(production, member, stack):
     deployed = Stack(stack.client).create({"Fn": function("")})
     arn = member.client("lambda").get_function_configuration(FunctionName=deployed.ids()["Fn"])["FunctionArn"]
@@ -147,6 +150,7 @@ def test_the_change_set_names_what_cannot_work(production, member, stack):
     assert production.run("account", "set", "--stack-resource-types", "AWS::IAM::*").returncode != 0
 
 
+@pytest.mark.slow
 def test_an_outside_type_needs_all_actions_of_its_service(production, tmp_path):
     name, policy = unique("limited"), tmp_path / "policy.json"
     statements = [
@@ -200,6 +204,7 @@ def sign_in(cognito, ids):
     return {"Authorization": result["AuthenticationResult"]["IdToken"]}
 
 
+@pytest.mark.slow
 def test_authorizers_find_the_pool_of_their_stack(production, member, stack, outside):
     cognito = outside("cognito-idp")
 
@@ -230,6 +235,7 @@ def test_authorizers_find_the_pool_of_their_stack(production, member, stack, out
     assert stack.name not in [one["Name"] for one in cognito.list_user_pools(MaxResults=60)["UserPools"]]
 
 
+@pytest.mark.slow
 def test_a_secret_is_generated_once_and_never_adopted(member, stack, outside):
     secrets, rules = outside("secretsmanager"), {"SecretStringTemplate": '{"user": "ann"}', "GenerateStringKey": "password", "PasswordLength": "20"}
 
@@ -253,6 +259,7 @@ def test_a_secret_is_generated_once_and_never_adopted(member, stack, outside):
     assert error_of(secrets.describe_secret, SecretId=stack.name)[1] == "ResourceNotFoundException"
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("kills_leader", [False, pytest.param(True, marks=pytest.mark.slow)])
 def test_a_creation_whose_response_is_lost_is_not_repeated(production, stack, outside, moto_url, kills_leader):
     creations, created, resumed = [], threading.Semaphore(0), threading.Semaphore(0)
@@ -293,6 +300,7 @@ def test_a_creation_whose_response_is_lost_is_not_repeated(production, stack, ou
     stack.delete()
 
 
+@pytest.mark.slow
 def test_a_model_is_created_before_the_route_and_method_that_name_it(stack):
     api, rest, schema = {"ApiId": ref("Socket")}, mock_api("hello"), {"Name": "Note", "ContentType": "application/json", "Schema": {"type": "object"}}
     rest["Get"]["Properties"]["RequestModels"] = {"application/json": "Note"}
@@ -307,6 +315,7 @@ def test_a_model_is_created_before_the_route_and_method_that_name_it(stack):
     stack.create(rest | resources).delete()
 
 
+@pytest.mark.slow
 def test_cloud_control_is_not_relayed_for_own_types(production):
     client = production.client("cloudcontrol")
     for services in (["s3"], ["*"]):

@@ -76,6 +76,7 @@ def logo(tmp_path):
     return file
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("every_view", [False, pytest.param(True, marks=pytest.mark.slow)])
 def test_browser_shows_branding_markdown_and_typed_try_it(cluster, backend, logo, tmp_path, every_view):
     name, site, _ = publish(cluster, import_api(cluster, LIBRARY, backend=backend.url))

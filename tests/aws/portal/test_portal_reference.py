@@ -9,6 +9,7 @@ pytest.importorskip("joserfc")
 from portal_support import import_api, publish
 
 
+@pytest.mark.slow
 def test_operations_follow_the_file_and_a_sample_starts_with_the_required_fields(cluster, tmp_path):
     schema = {"type": "object", "required": ["to"], "properties": {name: {"type": "string"} for name in ["cc", "to", "subject"]}}
 

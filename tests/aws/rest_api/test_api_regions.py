@@ -55,6 +55,7 @@ def test_an_api_retains_its_region_whoever_edits_it(production, queue):
     elsewhere.delete_api(ApiId=api_id)
 
 
+@pytest.mark.slow
 def test_the_stack_of_a_member_has_apis_in_its_region(production, queue):
     member = production.member("--allow-default-credential")
     integration = {"IntegrationType": "AWS_PROXY", "IntegrationSubtype": "SQS-SendMessage", "PayloadFormatVersion": "1.0"}
@@ -69,6 +70,7 @@ def test_the_stack_of_a_member_has_apis_in_its_region(production, queue):
     stack.delete()
 
 
+@pytest.mark.slow
 def test_the_log_names_the_region_and_the_reason_of_a_service_error(production, queue):
     client = production.client("apigatewayv2")
     api_id = import_api(client, queue)

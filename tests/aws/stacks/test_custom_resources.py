@@ -203,6 +203,7 @@ def test_the_change_set_rejects_what_cannot_respond(cluster, provider, stack):
     stack.delete()
 
 
+@pytest.mark.slow
 def test_generated_types_run_no_function(production):
     member, group = production.member(), unique("/app")
     stack, logs = Stack(member.client("cloudformation")), member.client("logs")
@@ -232,6 +233,7 @@ def test_every_kind_of_client_responds_for_a_member(production):
     Stack(production.member().client("cloudformation")).create(resources).delete()
 
 
+@pytest.mark.slow
 def test_the_caller_must_be_able_to_invoke_the_function(production, provider):
     owner = Stack(production.client("cloudformation")).create({"Fn": provider.resources()["Fn"]})
     arn = production.client("lambda").get_function_configuration(FunctionName=owner.ids()["Fn"])["FunctionArn"]
@@ -250,6 +252,7 @@ def test_the_caller_must_be_able_to_invoke_the_function(production, provider):
     owner.delete()
 
 
+@pytest.mark.slow
 def test_a_new_leader_gets_the_response_that_was_sent_during_the_election(production, provider):
     leader = production.leader()
     stack = Stack(production.member().client("cloudformation", node=(leader + 1) % 3))

@@ -383,6 +383,7 @@ def test_children_have_the_team_of_their_root(production):
     assert keys(production, root.delete().name) == []
 
 
+@pytest.mark.slow
 def test_children_count_toward_the_stacks_of_their_team(production):
     member = production.member()
     templates = Templates(member)
@@ -391,6 +392,7 @@ def test_children_count_toward_the_stacks_of_their_team(production):
     assert "has 3 stacks, and its limit is 3" in root.describe()["StackStatusReason"]
 
 
+@pytest.mark.slow
 def test_a_child_needs_the_callers_rights(production):
     templates, name = Templates(production), f"u{uuid.uuid4().hex[:10]}"
     denied = [("iam:CreateUser", "*"), ("cloudformation:CreateStack", "arn:aws:cloudformation:*:*:stack/*-Denied-*")]

@@ -69,6 +69,7 @@ def test_a_timeout_quotes_a_failed_import(cluster):
     assert "No module named 'absent'" in first_failure(stack)
 
 
+@pytest.mark.slow
 def test_a_caller_who_may_not_read_logs_gets_only_the_invocations_id(production):
     user, iam = unique("no-logs"), production.client("iam")
     iam.create_user(UserName=user)
@@ -97,6 +98,7 @@ def test_a_function_that_cannot_run_has_a_warning(tmp_path, cluster):
     stack.delete()
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("fixture", ["cluster", "production"])
 def test_an_unsigned_call_of_an_outside_service_gets_a_remedy(request, fixture):
     cognito = request.getfixturevalue(fixture).client("cognito-idp", signature_version=UNSIGNED)

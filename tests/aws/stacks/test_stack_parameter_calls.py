@@ -55,6 +55,7 @@ def test_a_function_cannot_change_a_stacks_parameter(production, outside, path):
     assert outside.get_parameter(Name=name)["Parameter"]["Value"] == "outside"
 
 
+@pytest.mark.slow
 def test_the_management_port_serves_or_rejects_calls_about_a_stacks_parameter(relaying, outside, path):
     ssm, name, other = relaying.client("ssm"), f"{path}/greeting", f"{path}/deep/other"
     reads = [("get_parameters", {"Names": [name, other]}), ("get_parameters_by_path", {"Path": path})]
@@ -69,12 +70,14 @@ def test_the_management_port_serves_or_rejects_calls_about_a_stacks_parameter(re
     assert [one["Value"] for one in ssm.get_parameters_by_path(Path=f"{path}/deep")["Parameters"]] == ["relayed"]
 
 
+@pytest.mark.slow
 def test_a_copy_from_a_staging_bucket_is_not_relayed(relaying):
     stack = Stack(relaying.client("cloudformation")).create({"ServerlessDeploymentBucket": resource("S3::Bucket")})
     source = {"Bucket": stack.ids()["ServerlessDeploymentBucket"], "Key": "code.zip"}
     assert error_of(relaying.client("s3").copy_object, Bucket="outside", Key="copy", CopySource=source)[1] == "NotImplemented"
 
 
+@pytest.mark.slow
 def test_aws_managed_policies_allow_a_functions_calls(production, path):
     caller, name = Caller(production), f"{path}/greeting"
     caller.expect("AccessDeniedException", "ssm", "get_parameter", Name=name)

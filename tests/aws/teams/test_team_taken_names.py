@@ -57,6 +57,7 @@ def test_aws_operations_that_create_or_replace_leave_a_teams_object_alone(produc
     shop.client("cloudwatch").delete_alarms(AlarmNames=[name])
 
 
+@pytest.mark.slow
 def test_a_migration_does_not_copy_into_a_teams_function(production, shop, cluster):
     source = create_function(cluster.client("lambda"), Environment={"Variables": {"SECRET": "platform"}})
     name, api_id = source["FunctionName"], deploy(cluster.client("apigateway"), definition(source["FunctionArn"]))
@@ -69,6 +70,7 @@ def test_a_migration_does_not_copy_into_a_teams_function(production, shop, clust
     assert "Environment" not in shop.client("lambda").get_function_configuration(FunctionName=name)
 
 
+@pytest.mark.slow
 def test_a_change_set_of_the_platform_needs_the_id_of_a_teams_stack(production, shop):
     stack, stacks = Stack(shop.client("cloudformation")).create(KEY), production.client("cloudformation")
     production.change_leader()
@@ -79,6 +81,7 @@ def test_a_change_set_of_the_platform_needs_the_id_of_a_teams_stack(production, 
     stack.delete()
 
 
+@pytest.mark.slow
 def test_an_admin_plans_a_teams_stack_with_the_teams_parameters(production, shop):
     platforms, teams = f"/{unique('platform')}", f"/{unique('team')}"
     for owner, name in [(production, platforms), (shop, teams)]:
@@ -94,6 +97,7 @@ def test_an_admin_plans_a_teams_stack_with_the_teams_parameters(production, shop
     assert read(teams) == teams
 
 
+@pytest.mark.slow
 def test_a_share_of_a_stack_remains_while_its_export_is_imported(production, shop):
     name = unique("export")
     exporter = Stack(shop.client("cloudformation"), Outputs={"Url": {"Value": "text", "Export": {"Name": name}}}).create(KEY)
@@ -104,6 +108,7 @@ def test_a_share_of_a_stack_remains_while_its_export_is_imported(production, sho
     production.cli("team", "unshare", "none", f"stack/{exporter.name}")
 
 
+@pytest.mark.slow
 def test_a_mapped_layer_of_a_team_needs_a_share(production, shop):
     name = unique("powertools")
     public = f"arn:aws:lambda:{REGION}:017000801446:layer:{name}"
@@ -118,6 +123,7 @@ def test_a_mapped_layer_of_a_team_needs_a_share(production, shop):
         production.cli("account", "set", "--layer-mapping", f"{public}=none")
 
 
+@pytest.mark.slow
 def test_a_domain_of_the_platform_reads_its_trust_store_from_s3(production, shop, tmp_path):
     name, host = unique("pki"), f"{unique('api')}.platform.test"
     members, platforms = (Identity(tmp_path, owner, is_ca=True) for owner in ("member", "platform"))
