@@ -23,8 +23,9 @@ RUST_TEST = re.compile(r"[^/]+/[^/]+/tests/.+\.rs|tests/(bench|fuzz|parity|sim|t
 NOT_IN_PACKAGES = re.compile(r"tests/.+|[^/]+/[^/]+/tests/.+")
 # The code that all files of tests/e2e/tests share.
 CLUSTER_SUPPORT = re.compile(r"tests/e2e/(src/.+|tests/main\.rs)")
-# This crate checks rules about all files.
-TIDY = "tests/tidy"
+# These check rules about all files.
+READERS_OF_ALL_FILES = ("tests/tidy", "tests/aws/packages/test_release_check_inputs.py")
+PACKAGE_CHECKS = "tests/package"
 
 COMMENT = re.compile(r"^\s*(//|# ).*", re.MULTILINE)
 # A test names each page that it reads, or the manual's directory or script if it reads them all.
@@ -33,12 +34,15 @@ PAGE_NAME = re.compile(r"[\w-]+\.md\b")
 IMPORT = re.compile(r"\b(?:crate|super)::(\{[^;]*|\w+)|\b(?:from|import) +([\w.]*test_\w+)")
 RELATIVE_PATH = re.compile(r'"(\.\./[^"\n]+\.rs)"')
 
-# Programs that tests take from the machine. tests/tools.sh pins the others, and is an input itself.
-BUILD_PROGRAMS = ("node",)
-TEST_PROGRAMS = ("cargo-nextest", "chromium", "curl", "helm", "java", "openssl", "pebble", "promtool", "python3", "ruby")
+# Programs that come from the machine. The versions of those from pip, npm and conda-forge are in tests/tools.sh, which is an input.
+BUILD_PROGRAMS = ("g++", "node")
+TEST_PROGRAMS = (
+    *("bwrap", "cargo-nextest", "certutil", "chromium", "curl", "h2load", "helm", "java", "javac"),
+    *("jq", "openssl", "pebble", "promtool", "python3", "ruby", "zstd"),
+)
 # Variables that change what is built, or what a test checks.
 BUILD_VARIABLES = re.compile(r"CARGO_PROFILE_\w+|RUSTC_\w*WRAPPER|SLUICE_SKIP_WEB_BUILD")
-TEST_VARIABLES = re.compile(r"(FUZZ|PROPTEST|SLUICE_SIM|UPDATE)_\w+|CONSOLE_DIST|NEXTEST_RETRIES|PYTEST_ADDOPTS|RUSTFLAGS|SEED")
+TEST_VARIABLES = re.compile(r"(FUZZ|PROPTEST|SLUICE_SIM|UPDATE)_\w+|CONSOLE_DIST|NEXTEST_RETRIES|RUSTFLAGS|SEED")
 
 
 @dataclass(frozen=True)
@@ -99,7 +103,7 @@ class Inputs:
         self._pages_read_by = cache(self._pages_read_by)
 
     def of(self, unit: Unit) -> frozenset[str]:
-        if unit.path == TIDY:
+        if unit.path in READERS_OF_ALL_FILES:
             return self.paths
         shared = self.paths - self.pages - self._matching(CLIENT_TEST) - self._matching(RUST_TEST)
         if unit.step == "packages":
@@ -112,6 +116,8 @@ class Inputs:
             shared -= self._matching(CLIENT_FILE)
             support = self._matching(CLUSTER_SUPPORT) if unit.path.startswith("tests/e2e") else frozenset()
         code = support | self._with_imports(unit.path)
+        if unit.step == "manual":
+            return shared | code | self.pages
         return shared.union(code, *map(self._pages_read_by, code))
 
     def _matching(self, pattern: re.Pattern[str]) -> frozenset[str]:
@@ -145,7 +151,10 @@ class Inputs:
             targets |= {f"tests/e2e/tests/{name}.rs" for name in names}
         elif CLIENT_TEST.fullmatch(path):
             targets |= {other for other in self._matching(CLIENT_TEST) if Path(other).stem in names}
-        return {file for target in targets & self.paths for file in self._module(target)}
+        targets &= self.paths
+        if f"{PACKAGE_CHECKS}/" in code:
+            targets.add(PACKAGE_CHECKS)
+        return {file for target in targets for file in self._module(target)}
 
     def _pages_read_by(self, path: str) -> frozenset[str]:
         code = self._code(path)

@@ -11,6 +11,14 @@ from pathlib import Path
 from check_inputs import Inputs, Unit, describe_tools, file_digest, list_files
 
 
+def touch_if_backdated(path: Path) -> None:
+    """`mv`, `cp -p` and `tar` can give new content an old modification time, and cargo would then not compile it."""
+    status = path.stat()
+    # An editor's write and rename are less than a second apart.
+    if status.st_ctime - status.st_mtime > 1:
+        path.touch()
+
+
 @dataclass
 class PlannedUnit:
     path: str
@@ -36,6 +44,8 @@ class Run:
     @classmethod
     def start(cls, results: Path, root: Path, passes: Path) -> "Run":
         """Reads the state of the repository. Call it before any build, so that no program is older than its recorded sources."""
+        for name in list_files(root):
+            touch_if_backdated(root / name)
         files = list_files(root)
         digests = {name: file_digest(root / name) for name in files}
         state = {"root": str(root), "passes": str(passes), "files": files, "digests": digests, "tools": describe_tools()}
@@ -47,16 +57,12 @@ class Run:
         files = [(name, self.digests[name]) for name in sorted(self.inputs.of(unit))]
         return hashlib.sha256(json.dumps([unit.step, unit.path, tools, files]).encode()).hexdigest()
 
-    def plan(self, step: str, tests: dict[str, list[str]], *, is_fresh: bool) -> list[str]:
+    def plan(self, step: str, tests: dict[str, list[str]]) -> list[str]:
         """Returns the units that must run, among those of `tests`, which has the test IDs by unit."""
         units = []
         for path, ids in sorted(tests.items()):
             key = self.key(Unit(step, path))
-            record = self.passes / step / key
-            if is_fresh:
-                # If the unit fails this time, its earlier pass must not count.
-                record.unlink(missing_ok=True)
-            units.append(PlannedUnit(path, key, ids, record.exists()))
+            units.append(PlannedUnit(path, key, ids, (self.passes / step / key).exists()))
         (self.results / f"plan-{step}.json").write_text(json.dumps([asdict(unit) for unit in units]))
         return [unit.path for unit in units if not unit.is_reused]
 
@@ -70,6 +76,13 @@ class Run:
             return
         (self.passes / step).mkdir(parents=True, exist_ok=True)
         (self.passes / step / unit.key).write_text(f"{unit.path}\n")
+
+    def runner_failed(self, step: str) -> None:
+        """Revokes the step's new records if no unit accounts for the failure, which then occurred outside the tests."""
+        units = [unit for unit in self.planned(step) if not unit.is_reused]
+        if all(self.has_passed(step, unit) for unit in units):
+            for unit in units:
+                (self.passes / step / unit.key).unlink()
 
     def has_passed(self, step: str, unit: PlannedUnit) -> bool:
         return (self.passes / step / unit.key).exists()

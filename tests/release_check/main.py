@@ -1,9 +1,10 @@
 """The records of the release check, for steps.sh: main.py RESULTS COMMAND ARGUMENT...
 
 start PASSES                 reads the repository's state; records are in the directory PASSES
-plan STEP RUNNER [--fresh]   prints what must run, or nothing. RUNNER is `nextest` or `pytest` with RESULTS/listing.json, or `command`
+plan STEP RUNNER             prints what must run, or nothing. RUNNER is `nextest` or `pytest` with RESULTS/listing.json, or `command`
 follow STEP                  copies nextest's output, and records the units that pass
 pass STEP                    records a step that is one command
+fail STEP                    reports that the runner has failed
 summary STEP...              prints the state of the steps, and fails unless all their units have passed
 """
 
@@ -18,15 +19,15 @@ from check_records import Recorder, Run
 ROOT = Path(__file__).resolve().parents[2]
 
 
-def plan(run: Run, step: str, runner: str, *, is_fresh: bool) -> list[str]:
+def plan(run: Run, step: str, runner: str) -> list[str]:
     """Returns the runner's arguments that select the units without a pass."""
     if runner == "command":
-        return [step for _ in run.plan(step, {"": []}, is_fresh=is_fresh)]
+        return [step for _ in run.plan(step, {"": []})]
     listing = json.loads((run.results / "listing.json").read_text())
     if runner == "pytest":
-        return run.plan(step, listing, is_fresh=is_fresh)
+        return run.plan(step, listing)
     tests = check_nextest.tests_by_unit(listing, run.root)
-    pending = run.plan(step, tests, is_fresh=is_fresh)
+    pending = run.plan(step, tests)
     return [check_nextest.filterset(pending, tests)] if pending else []
 
 
@@ -51,8 +52,8 @@ def main(results: Path, arguments: list[str]) -> bool:
     match arguments:
         case ["start", passes]:
             Run.start(results, ROOT, Path(passes))
-        case ["plan", step, runner, *flags]:
-            for argument in plan(Run(results), step, runner, is_fresh="--fresh" in flags):
+        case ["plan", step, runner]:
+            for argument in plan(Run(results), step, runner):
                 print(argument)
         case ["follow", step]:
             sys.stdin.reconfigure(errors="replace")
@@ -61,6 +62,8 @@ def main(results: Path, arguments: list[str]) -> bool:
         case ["pass", step]:
             run = Run(results)
             run.record(step, run.planned(step)[0])
+        case ["fail", step]:
+            Run(results).runner_failed(step)
         case ["summary", *steps]:
             return summarize(Run(results), steps)
         case _:

@@ -7,7 +7,8 @@ passes="$SLUICE_CACHE/release-check"
 # Only one set of packages is stored. It is in the directory of its record, so that both are deleted together.
 checked_packages="$passes/packages"
 demo_test='test(the_demo_shows_what_it_says)'
-manual_tests=console/test_manual.py
+# These open the manual that the console embeds.
+manual_tests=(console/test_manual.py console/test_console_monitoring.py)
 # Whether the packages match the sources; empty until a step needs them.
 has_packages=
 
@@ -16,11 +17,8 @@ records() {
 }
 
 # Sets `pending` to the arguments of the runner $2 that select the unrecorded units of the step $1. Fails if there are none.
-# `--fresh` applies only to the steps that were requested, not to the packages that they need.
 plan() {
-    local flags=("${@:3}")
-    [[ "$is_fresh" = no || " ${requested_steps[*]} " != *" $1 "* ]] || flags=(--fresh)
-    if ! records plan "$1" "$2" "${flags[@]}" >"$results/pending"; then
+    if ! records plan "$1" "$2" >"$results/pending"; then
         record_failure 1
         return 1
     fi
@@ -37,6 +35,13 @@ check_command() {
     if "$@"; then records pass "$name"; else record_failure $?; fi
 }
 
+# Calls the runner of the step $1, which is in the remaining arguments.
+run_tests() {
+    local failures_before=${#failures[@]}
+    "${@:2}"
+    [ ${#failures[@]} -eq "$failures_before" ] || records fail "$1"
+}
+
 # Runs the Rust tests of the filterset $3 as the step $1, on the programs $2: `packaged` or `unoptimized`.
 check_rust() {
     local name=$1 programs=$2 filter=$3 pending
@@ -47,7 +52,7 @@ check_rust() {
         use_packages || return 0
         build_other_releases
     fi
-    follower="records follow $name" nextest --filterset "($filter) & (${pending[0]})"
+    follower="records follow $name" run_tests "$name" nextest --filterset "($filter) & (${pending[0]})"
 }
 
 # Like check_rust, for the client tests that the remaining arguments select.
@@ -63,7 +68,7 @@ check_clients() {
         use_packages || return 0
         sluice_released_programs
     fi
-    pytest -p check_plugin --results="$results" --record-step="$name" "$@" "${pending[@]}"
+    run_tests "$name" pytest -p check_plugin --results="$results" --record-step="$name" "$@" "${pending[@]}"
 }
 
 build_packages() {
@@ -74,11 +79,11 @@ build_packages() {
 
 # Builds the packages unless they are current, and makes the tests start their programs.
 use_packages() {
-    local pending flags=()
+    local pending
     if [ -z "$has_packages" ]; then
-        [ -x "$checked_packages/programs/sluice" ] || flags=(--fresh)
+        [ -x "$checked_packages/programs/sluice" ] || rm -rf "$checked_packages"
         has_packages=yes
-        if plan packages command "${flags[@]}"; then
+        if plan packages command; then
             build_packages && records pass packages || has_packages=no
         fi
     fi
@@ -93,26 +98,31 @@ soak() {
     use_packages && python3 tests/soak/soak.py "$TEST_PROGRAMS/sluice"
 }
 
+# The simulation's seeds are stored until they pass, so that a second run cannot hide a fault by drawing others.
+check_random() {
+    local seed_file="$passes/first-seed" first_seed failures_before=${#failures[@]}
+    [ -s "$seed_file" ] || shuf -i 10000-999999999 -n 1 >"$seed_file"
+    first_seed=$(<"$seed_file")
+    echo "fuzzing each target for 10 s; simulating 100 seeds from $first_seed"
+    FUZZ_SECONDS=10 SLUICE_SIM_SEEDS=100 SLUICE_SIM_FROM=$first_seed check_rust random unoptimized "$random_tests"
+    [ ${#failures[@]} -ne "$failures_before" ] || rm "$seed_file"
+}
+
 check_step() {
     # Only use_packages selects other programs than the unoptimized ones.
     unset TEST_PROGRAMS
     case "$1" in
         packages) use_packages || true ;;
         computation) check_rust computation unoptimized "not (package(sluice-e2e) | $random_tests)" ;;
-        random)
-            local first_seed
-            first_seed=$(shuf -i 10000-999999999 -n 1)
-            echo "fuzzing each target for 10 s; simulating 100 seeds from $first_seed"
-            FUZZ_SECONDS=10 SLUICE_SIM_SEEDS=100 SLUICE_SIM_FROM=$first_seed check_rust random unoptimized "$random_tests"
-            ;;
+        random) check_random ;;
         clusters)
             # Optimized nodes mostly wait, and the five longest tests must not occupy every worker.
             rust_workers=$((rust_workers * 2)) check_rust clusters packaged "package(sluice-e2e) - $demo_test"
             ;;
-        clients) check_clients clients packaged -m "not timed" --ignore "$manual_tests" ;;
-        timed) client_workers=0 check_clients timed packaged -m timed --ignore "$manual_tests" ;;
+        clients) check_clients clients packaged -m "not timed" "${manual_tests[@]/#/--ignore=}" ;;
+        timed) client_workers=0 check_clients timed packaged -m timed "${manual_tests[@]/#/--ignore=}" ;;
         # A changed page does not rebuild the packages, so only the unoptimized programs are sure to embed the current manual.
-        manual) check_clients manual unoptimized "$manual_tests" ;;
+        manual) check_clients manual unoptimized "${manual_tests[@]}" ;;
         soak) check_command soak soak ;;
         demo) check_rust demo unoptimized "$demo_test" ;;
         interfaces) check_command interfaces tests/semver.sh ;;
@@ -126,6 +136,10 @@ release_check() {
     for name in "${requested_steps[@]}"; do
         [[ " ${release_steps[*]} " == *" $name "* ]] || usage_error "unknown step \`$name\`; the steps are: ${release_steps[*]}"
     done
+    [ -z "${PYTEST_ADDOPTS:-}" ] || usage_error "PYTEST_ADDOPTS could leave out tests; unset it for the release check"
+    mkdir -p "$passes"
+    # Before the first step, so that an interrupted run can be resumed without --fresh.
+    [ "$is_fresh" = no ] || rm -rf "${requested_steps[@]/#/$passes/}"
     step "tools" install_tools sluice_slow_tools
     records start "$passes"
     step "build" sluice_build --tests

@@ -1,5 +1,6 @@
 """`tests/run.sh --all` repeats exactly the work that has no pass for its inputs."""
 
+import os
 import shutil
 
 import pytest
@@ -57,6 +58,7 @@ def test_another_tool_or_variable_repeats_the_tests(repository, tmp_path):
         ("clients", {"stages": "skip"}, STAGES),
         ("clients", {"teardown": "fail"}, STAGES),
         ("clients", {"import": "skip"}, {"keys"}),
+        ("manual", {"session": "fail"}, {"manual"}),
         ("soak", {"soak": "fail"}, {"soak"}),
         ("timed", {"packages": "fail"}, {"packages", "timed"}),
         ("interfaces", {"interfaces": "fail"}, {"interfaces"}),
@@ -94,6 +96,37 @@ def test_the_packages_are_built_again_for_earlier_sources(repository):
     assert repository.check("--step", "packages") == {"packages"}
     source.write_text(original)
     assert repository.check("--step", "packages") == {"packages"}
+
+
+@pytest.mark.slow
+def test_a_source_with_an_old_modification_time_is_compiled(repository, tmp_path):
+    source, replacement = repository.root / "common/core/src/lib.rs", tmp_path / "lib.rs"
+    assert repository.check("--step", "computation") == {"unit"}
+    replacement.write_text(source.read_text().replace('"unit"', '"replaced"'))
+    os.utime(replacement, (1, 1))
+    replacement.replace(source)
+    assert repository.check("--step", "computation") == {"replaced"}
+
+
+@pytest.mark.slow
+def test_the_seeds_of_a_failed_simulation_are_repeated(repository):
+    repository.check("--step", "random", status=1, random="fail")
+    repository.check("--step", "random")
+    repository.check("--step", "random", "--fresh")
+    failed, repeated, drawn = repository.log.with_suffix(".seeds").read_text().split()
+    assert failed == repeated != drawn
+
+
+@pytest.mark.slow
+def test_an_interrupted_fresh_run_leaves_no_earlier_pass(repository):
+    repository.check("--step", "interfaces")
+    repository.check("--fresh", "--step", "soak", "--step", "interfaces", status=130, soak="interrupt")
+    assert repository.check("--step", "interfaces") == {"interfaces"}
+
+
+def test_a_filter_in_the_environment_is_rejected(repository):
+    repository.environment["PYTEST_ADDOPTS"] = "-k test_first"
+    assert repository.check(status=2) == set()
 
 
 @pytest.mark.parametrize("arguments", [["--step"], ["--step", "lint"], ["--fresh", "rust"]], ids=" ".join)

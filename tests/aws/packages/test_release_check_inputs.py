@@ -58,6 +58,10 @@ def test_a_file_is_an_input_of_the_units_that_can_depend_on_it(inputs, path, aff
     assert path in inputs.of(Unit("computation", "tests/tidy"))
 
 
+def test_the_test_of_the_packages_depends_on_the_pages_that_its_script_expects(inputs):
+    assert "deploy/docs/README.md" in inputs.of(Unit("clients", "tests/aws/packages/test_packages.py"))
+
+
 def test_a_new_kind_of_file_is_an_input_of_every_unit(inputs):
     extended = Inputs(ROOT, inputs.paths | {"rust-toolchain.toml"})
     assert all("rust-toolchain.toml" in extended.of(unit) for unit in UNITS.values())

@@ -10,6 +10,7 @@ COPIED = ["tests/run.sh", "tests/report.py", "tests/release_check", "tests/aws/p
 
 # Logs the name $1, and then acts as the file of that name in FAULTS specifies.
 ACT = """echo "$1" >>"$RAN"
+[ "$1" != random ] || echo "$SLUICE_SIM_FROM" >>"$RAN.seeds"
 case "$(cat "$FAULTS/$1" 2>/dev/null)" in
     fail) exit 1 ;;
     skip) [ -z "${SLUICE_SKIPS:-}" ] || echo "SKIPPED $1: no tool" >>"$SLUICE_SKIPS"; exit 77 ;;
@@ -30,6 +31,11 @@ def act(name):
     if status == 77:
         pytest.skip("no tool")
     assert status == 0
+"""
+CONFTEST = """import os
+def pytest_sessionfinish(session):
+    if os.path.exists(os.environ["FAULTS"] + "/session"):
+        session.exitstatus = 1
 """
 STAGES = """import os, pytest
 from acting import act
@@ -89,10 +95,9 @@ FILES = {
     "tests/aws/support/acting.py": CLIENT_SUPPORT,
     "tests/aws/rest_api/test_stages.py": STAGES,
     "tests/aws/rest_api/test_keys.py": KEYS,
-    "tests/aws/console/test_manual.py": 'from acting import act\ndef test_manual():\n    act("manual")\n'
-    # Split, so that the real release check does not take this module for a reader of every page.
-    + 'SCRIPT = "deploy/'
-    + 'manual.sh"\n',
+    "tests/aws/console/test_manual.py": 'from acting import act\ndef test_manual():\n    act("manual")\n',
+    "tests/aws/console/test_console_monitoring.py": "",
+    "tests/aws/conftest.py": CONFTEST,
 }
 
 
