@@ -34,7 +34,11 @@ export async function buildManual({ consoleUrl } = {}) {
   };
   const sources = readSources();
   // This page has the figures of the released programs, so it cannot be a part of them.
-  if (consoleUrl) sources.delete("deploy/docs/benchmarks.md");
+  if (consoleUrl) {
+    const { name, path: file } = sources.get("deploy/docs/benchmarks.md");
+    sources.delete(file);
+    add(name, redirectPage({ path: file }));
+  }
   const site = { consoleUrl, groups: indexGroups(sources) };
   const searchData = [];
   for (const page of sources.values()) {

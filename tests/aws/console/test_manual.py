@@ -37,6 +37,14 @@ def test_the_address_without_a_final_slash_leads_to_the_manual(cluster):
     assert request(cluster.ready["console"][0] + "manual").headers["Location"] == "manual/"
 
 
+def test_the_console_names_the_benchmarks_file_and_only_the_static_site_has_its_figures(cluster, site):
+    response = request(cluster.ready["console"][0] + "manual/benchmarks.html")
+    assert response.status == 200
+    assert b"deploy/docs/benchmarks.md" in response.body
+    assert b"Run a benchmark" not in response.body
+    assert "Run a benchmark" in (site / "benchmarks.html").read_text()
+
+
 def test_every_link_and_search_result_leads_to_a_file_and_heading(site):
     pages = {file.name: file.read_text() for file in site.glob("*.html")}
     targets = {file.name for file in site.iterdir()}
