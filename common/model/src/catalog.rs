@@ -49,7 +49,9 @@ macro_rules! with_kinds {
             }
             Method {
                 table: Method, check: method::check, put: put_method,
-                levels: [SECOND: $crate::check::method::needs_level_2],
+                levels: [SECOND: $crate::check::method::needs_level_2, FIFTH: |method| {
+                    method.method_integration.as_ref().is_some_and(|integration| integration.request_transfer_mode.is_some())
+                }],
                 key: [api_id, resource_id, http_method], id: Client, name: http_method, indexed: false,
                 read_only: ["apiId", "resourceId", "httpMethod"],
             }
@@ -91,7 +93,7 @@ macro_rules! with_kinds {
             }
             RouteIntegration {
                 table: RouteIntegration, check: route_integration::check, put: put_route_integration,
-                levels: [],
+                levels: [FIFTH: |integration| integration.request_transfer_mode.is_some()],
                 key: [api_id, id], id: Short, name: id, indexed: false,
                 read_only: ["id", "apiId", "apiGatewayManaged"],
             }

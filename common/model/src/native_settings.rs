@@ -6,6 +6,8 @@ use std::collections::BTreeMap;
 
 use sluice_proto::model::{Method, MethodSetting, Stage};
 
+use crate::check::integration::is_s3_uri;
+
 /// Copies the native settings of `source` into `setting`.
 pub fn copy(source: &MethodSetting, setting: &mut MethodSetting) {
     setting.protection.clone_from(&source.protection);
@@ -60,6 +62,10 @@ pub fn retain_in_method(stored: &Method, method: &mut Method) {
     {
         new.web_socket_passthrough = old.web_socket_passthrough;
         new.backend_protocol.clone_from(&old.backend_protocol);
+        // An AWS integration that no longer calls S3 could not have the setting.
+        if old.r#type != "AWS" || new.uri.as_deref().is_some_and(is_s3_uri) {
+            new.request_transfer_mode.clone_from(&old.request_transfer_mode);
+        }
         new.aggregation.clone_from(&old.aggregation);
     }
 }

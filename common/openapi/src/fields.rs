@@ -114,14 +114,14 @@ pub(crate) const INTEGRATION: Object = Object {
         "`x-amazon-apigateway-integration`",
         "type httpMethod uri connectionType connectionId credentials requestParameters requestTemplates \
             passthroughBehavior contentHandling timeoutInMillis cacheNamespace cacheKeyParameters responses tlsConfig \
-            responseTransferMode integrationTarget webSocketPassthrough backendProtocol aggregation",
+            responseTransferMode integrationTarget webSocketPassthrough backendProtocol requestTransferMode aggregation",
     )
 };
 pub(crate) const HTTP_INTEGRATION: Object = Object::of_both(
     "the integration of an HTTP API",
     "type integrationSubtype httpMethod uri description connectionType connectionId credentials payloadFormatVersion \
         timeoutInMillis requestParameters responseParameters tlsConfig responseTransferMode webSocketPassthrough \
-        backendProtocol cacheKeyParameters aggregation",
+        backendProtocol requestTransferMode cacheKeyParameters aggregation",
 );
 pub(crate) const AGGREGATION: Object = Object::of_both("`aggregation`", "calls mode maxConcurrency responseTemplate");
 pub(crate) const AGGREGATE_CALL: Object = Object::of_both(

@@ -38,6 +38,7 @@ pub(crate) fn read(operation: &Node<'_>) -> Option<Integration> {
         integration_target: node.non_empty_text("integrationTarget"),
         web_socket_passthrough: node.flag("webSocketPassthrough"),
         backend_protocol: node.keyword("backendProtocol"),
+        request_transfer_mode: node.keyword("requestTransferMode"),
         aggregation: aggregation::read(&node),
     })
 }

@@ -19,6 +19,7 @@ use crate::metered_api::{MeteredApi, wait_until_serving};
 const SET_ACCOUNT_ID: [&str; 4] = ["account", "set", "--account-id", "123456789012"];
 const LEVEL_3_CHANGE: [&str; 4] = ["account", "set", "--additional-account-ids", "210987654321"];
 const LEVEL_4_CHANGE: [&str; 5] = ["team", "create", "shop", "--max-capacity-percent", "10"];
+const LEVEL_5_CHANGE: [&str; 3] = ["api", "import", concat!(env!("CARGO_MANIFEST_DIR"), "/tests/level_5_api.yaml")];
 
 fn data_node(cluster: &Cluster, index: usize, build: Build) -> DataNode {
     let directory = cluster.folder(&format!("data-{index}"));
@@ -50,6 +51,7 @@ fn next_level_change(release: Release) -> Option<&'static [&'static str]> {
         Release::V0_1 => Some(&SET_ACCOUNT_ID),
         Release::V0_2 => Some(&LEVEL_3_CHANGE),
         Release::V0_3 => Some(&LEVEL_4_CHANGE),
+        Release::V0_4 => Some(&LEVEL_5_CHANGE),
         _ => None,
     }
 }
@@ -60,6 +62,12 @@ fn every_release_but_the_newest_has_a_change_that_it_rejects() {
     for release in older {
         assert!(next_level_change(*release).is_some(), "add a command for {} to next_level_change", release.version);
     }
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_cluster_that_is_held_at_level_4_rejects_a_request_transfer_mode() {
+    let cluster = Cluster::start(1, &["--max-feature-level", "4"]).await;
+    assert_level_of(&cluster, Release::V0_4);
 }
 
 async fn await_current_level(cluster: &Cluster) {

@@ -48,6 +48,8 @@ pub struct CompiledMethod {
     pub integration: MethodIntegration,
     /// How the integration exchanges data with its backend.
     pub transfer: Transfer,
+    /// Whether the backend receives the request body as it arrives, instead of after its end.
+    pub streams_uploads: bool,
     /// Whether the request body is converted to text or binary.
     pub content_handling: Option<ContentHandling>,
     /// Whether an integration parameter or a cache key parameter reads the request body.

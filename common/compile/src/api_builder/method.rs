@@ -74,6 +74,7 @@ impl CompiledMethod {
             }),
             integration: integration?,
             transfer,
+            streams_uploads: document.method_integration.as_ref().is_some_and(|found| transfer.streams_uploads(found)),
             content_handling,
             maps_body: document.method_integration.as_ref().is_some_and(maps_body),
             cache_key,

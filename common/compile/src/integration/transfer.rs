@@ -36,6 +36,11 @@ impl Transfer {
         transfer
     }
 
+    /// Returns whether request bodies stream. By default they do with any of these settings, whose backends may respond to a part.
+    pub(crate) fn streams_uploads(self, integration: &Integration) -> bool {
+        integration.request_transfer_mode.as_deref().map_or(!self.is_default(), |mode| mode == "STREAM")
+    }
+
     /// Whether none of the settings is used.
     pub fn is_default(self) -> bool {
         self == Self::default()

@@ -37,6 +37,8 @@ pub fn check(integration: &Integration) -> Diagnostics {
     content_handling("contentHandling", integration.content_handling.as_ref(), &mut checker);
     let transfer = Transfer {
         integration_type: &integration.r#type,
+        uri: integration.uri.as_deref(),
+        request_transfer_mode: integration.request_transfer_mode.as_ref(),
         response_transfer_mode: integration.response_transfer_mode.as_ref(),
         web_socket_passthrough: integration.web_socket_passthrough,
         backend_protocol: integration.backend_protocol.as_ref(),
@@ -67,6 +69,8 @@ pub(super) fn needs_level_2(integration: &Integration) -> bool {
 /// The settings that determine how data is exchanged with a backend. All API types share them.
 pub(super) struct Transfer<'a> {
     pub(super) integration_type: &'a str,
+    pub(super) uri: Option<&'a str>,
+    pub(super) request_transfer_mode: Option<&'a String>,
     pub(super) response_transfer_mode: Option<&'a String>,
     pub(super) web_socket_passthrough: Option<bool>,
     pub(super) backend_protocol: Option<&'a String>,
@@ -93,9 +97,29 @@ impl Transfer<'_> {
                 checker.error("invalid-combination", at, format!("{at} requires the type HTTP_PROXY, found {kind}"));
             }
         }
+        self.check_request_mode(checker);
         let most = if is_streamed { STREAM_TIMEOUT_MS_MAX } else { limits::INTEGRATION_TIMEOUT_MS_MAX };
         checker.range("timeoutInMillis", self.timeout_in_millis, limits::INTEGRATION_TIMEOUT_MS_MIN, most);
     }
+
+    fn check_request_mode(&self, checker: &mut Checker) {
+        const AT: &str = "requestTransferMode";
+        checker.optional_one_of(AT, self.request_transfer_mode, &["BUFFERED", "STREAM"]);
+        // A function's event and the signature for any other service need the whole body.
+        let can_stream = match self.integration_type {
+            "HTTP_PROXY" | "HTTP" => true,
+            "AWS" => self.uri.is_some_and(is_s3_uri),
+            _ => false,
+        };
+        if self.request_transfer_mode.is_some() && !can_stream {
+            checker.error("invalid-combination", AT, format!("{AT} requires an HTTP backend or S3; remove the field"));
+        }
+    }
+}
+
+/// Returns whether a URI of the form `arn:aws:apigateway:REGION:[SUBDOMAIN.]SERVICE:...` names S3.
+pub(crate) fn is_s3_uri(uri: &str) -> bool {
+    uri.split(':').nth(4).and_then(|host| host.rsplit('.').next()) == Some("s3")
 }
 
 fn target_of(integration: &Integration, checker: &mut Checker) {
@@ -362,6 +386,26 @@ mod tests {
         let streamed = Integration { response_transfer_mode, timeout_in_millis, ..proxy("http://h") };
         assert!(found(&streamed).is_empty() && needs_level_2(&streamed));
         assert_eq!(found(&Integration { r#type: "HTTP".to_owned(), ..streamed }), ["responseTransferMode"]);
+    }
+
+    #[test]
+    fn only_an_http_backend_or_s3_has_a_request_transfer_mode() {
+        let with = |kind: &str, uri: &str, mode: &str| {
+            let request_transfer_mode = Some(mode.to_owned());
+            found(&Integration { r#type: kind.to_owned(), request_transfer_mode, ..proxy(uri) })
+        };
+        for (kind, uri, is_valid) in [
+            ("HTTP_PROXY", "http://h", true),
+            ("HTTP", "http://h", true),
+            ("AWS", "arn:aws:apigateway:r:s3:path/bucket/key", true),
+            ("AWS", "arn:aws:apigateway:r:bucket.s3:path/key", true),
+            ("AWS", "arn:aws:apigateway:r:sqs:path/1/queue", false),
+            ("AWS_PROXY", "arn:aws:apigateway:r:lambda:path/f/invocations", false),
+            ("MOCK", "http://h", false),
+        ] {
+            assert_eq!(with(kind, uri, "STREAM").is_empty(), is_valid, "{kind} {uri}");
+        }
+        assert_eq!(with("HTTP_PROXY", "http://h", "CHUNKED"), ["requestTransferMode"]);
     }
 
     #[test]

@@ -30,6 +30,8 @@ pub fn check(integration: &RouteIntegration) -> Diagnostics {
     content_handling("contentHandlingStrategy", integration.content_handling_strategy.as_ref(), &mut checker);
     let transfer = Transfer {
         integration_type: &integration.integration_type,
+        uri: integration.integration_uri.as_deref(),
+        request_transfer_mode: integration.request_transfer_mode.as_ref(),
         response_transfer_mode: integration.response_transfer_mode.as_ref(),
         web_socket_passthrough: integration.web_socket_passthrough,
         backend_protocol: integration.backend_protocol.as_ref(),

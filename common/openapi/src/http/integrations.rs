@@ -97,6 +97,7 @@ fn read(node: &Node<'_>) -> Option<RouteIntegration> {
         response_transfer_mode: node.keyword("responseTransferMode"),
         web_socket_passthrough: node.flag("webSocketPassthrough"),
         backend_protocol: node.keyword("backendProtocol"),
+        request_transfer_mode: node.keyword("requestTransferMode"),
         cache_key_parameters: node.texts("cacheKeyParameters"),
         aggregation: aggregation::read(node),
         ..RouteIntegration::default()

@@ -102,6 +102,7 @@ fn definition(integration: &RouteIntegration) -> Value {
         .with("responseTransferMode", &integration.response_transfer_mode)
         .with("webSocketPassthrough", integration.web_socket_passthrough)
         .with("backendProtocol", &integration.backend_protocol)
+        .with("requestTransferMode", &integration.request_transfer_mode)
         .with("cacheKeyParameters", &integration.cache_key_parameters)
         .with_even_empty("aggregation", &integration.aggregation)
         .into()

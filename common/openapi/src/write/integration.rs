@@ -29,6 +29,7 @@ pub(super) fn integration(integration: &Integration) -> Value {
         .with("integrationTarget", &integration.integration_target)
         .with("webSocketPassthrough", integration.web_socket_passthrough)
         .with("backendProtocol", &integration.backend_protocol)
+        .with("requestTransferMode", &integration.request_transfer_mode)
         .with_even_empty("aggregation", &integration.aggregation)
         .into()
 }

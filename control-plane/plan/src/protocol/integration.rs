@@ -122,6 +122,7 @@ fn check_web_socket(integration: &RouteIntegration) -> Vec<Diagnostic> {
         ("responseTransferMode", integration.response_transfer_mode.as_deref() == Some("STREAM")),
         ("webSocketPassthrough", integration.web_socket_passthrough == Some(true)),
         ("backendProtocol", integration.backend_protocol.is_some()),
+        ("requestTransferMode", integration.request_transfer_mode.is_some()),
         ("cacheKeyParameters", !integration.cache_key_parameters.is_empty()),
         ("aggregation", integration.aggregation.is_some()),
     ];

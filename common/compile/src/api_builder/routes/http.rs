@@ -47,6 +47,7 @@ pub(super) fn lower(source: RouteSource<'_>) -> Method {
         Integration {
             uri: if is_private_arn(integration) { Some(origin()) } else { common.uri.clone() },
             timeout_in_millis: common.timeout_in_millis.or(Some(TIMEOUT_MS_DEFAULT)),
+            request_transfer_mode: integration.request_transfer_mode.clone(),
             response_transfer_mode: integration.response_transfer_mode.clone(),
             web_socket_passthrough: integration.web_socket_passthrough,
             backend_protocol: integration.backend_protocol.clone(),

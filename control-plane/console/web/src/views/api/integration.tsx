@@ -180,6 +180,7 @@ export function TransportFields({ protocol }: { protocol: Protocol }) {
     <>
       <Numeric path="timeoutInMillis" label="Timeout in milliseconds" placeholder={protocol === "HTTP" ? "30000" : "29000"} />
       {protocol !== "WEBSOCKET" && type.endsWith("_PROXY") && <Select path="responseTransferMode" label="Response transfer" fallback="BUFFERED" options={[["BUFFERED", "Buffered"], ["STREAM", "Streamed"]]} />}
+      {protocol !== "WEBSOCKET" && type.startsWith("HTTP") && <Select path="requestTransferMode" label="Request transfer" none="Default" options={[["BUFFERED", "Buffered"], ["STREAM", "Streamed"]]} />}
       {protocol !== "WEBSOCKET" && type === "HTTP_PROXY" && (
         <>
           <Select path="backendProtocol" label="Backend protocol" fallback="HTTP1" options={[["HTTP1", "HTTP/1.1"], ["HTTP2", "HTTP/2 (for gRPC)"]]} />
