@@ -94,8 +94,9 @@ impl HeadReader {
         let window = &buffer[..buffer.len().min(bytes_max)];
         let mut fields = [const { std::mem::MaybeUninit::uninit() }; FIELDS_MAX];
         let mut response = httparse::Response::new(&mut []);
-        let parsed =
-            httparse::ParserConfig::default().parse_response_with_uninit_headers(&mut response, window, &mut fields);
+        let parsed = httparse::ParserConfig::default()
+            .allow_obsolete_multiline_headers_in_responses(true)
+            .parse_response_with_uninit_headers(&mut response, window, &mut fields);
         let length = match parsed {
             Ok(httparse::Status::Complete(length)) => length,
             Ok(httparse::Status::Partial) if buffer.len() >= bytes_max => {
@@ -128,7 +129,7 @@ impl HeadReader {
             let [name_from, name_to, value_from, value_to] = place.map(usize::from);
             let raw_name = &head[name_from..name_to];
             let value = HeaderValue::from_maybe_shared(head.slice(value_from..value_to))
-                .map_err(|_| bad("header value contains invalid bytes"))?;
+                .or_else(|_| unfolded(&head[value_from..value_to]))?;
             let name = match fields::of_response(raw_name) {
                 ResponseField::Dropped => continue,
                 ResponseField::KeepAlive => {
@@ -271,6 +272,13 @@ impl FramingHeaders {
         let framed_wrongly = framed_twice || (status == StatusCode::NO_CONTENT && announced);
         !self.close && !framed_wrongly && (minor_version > 0 || self.keep_alive)
     }
+}
+
+/// Joins the lines of a folded header value with spaces (RFC 9112, section 5.2).
+#[cold]
+fn unfolded(value: &[u8]) -> Result<HeaderValue, Fault> {
+    let lines: Vec<&[u8]> = value.trim_ascii().split(|byte| *byte == b'\n').map(<[u8]>::trim_ascii).collect();
+    HeaderValue::from_bytes(&lines.join(&b' ')).map_err(|_| bad("header value contains invalid bytes"))
 }
 
 fn bad(detail: &'static str) -> Fault {

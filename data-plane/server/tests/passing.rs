@@ -213,3 +213,28 @@ async fn a_client_that_reads_late_gets_as_much_of_an_answer_that_is_cut_short() 
         node.shutdown().await;
     }
 }
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_folded_response_header_is_joined() {
+    let response = "HTTP/1.1 200 OK\r\nX-Policy: a; \r\n\t b;\n c\r\nX-Late:\r\n d\r\nContent-Length: 0\r\n\r\n";
+    let node = node(settings(), hasty(response, Then::Keeps)).await;
+    let address = node.http();
+    let head = blocking(move || Client::connect(address).request(&get("/x")).head).await;
+    assert_eq!(field(&head, "x-policy").as_deref(), Some("a; b; c"), "RFC 9112, 5.2");
+    assert_eq!(field(&head, "x-late").as_deref(), Some("d"));
+    node.shutdown().await;
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_compressed_response_has_the_tag_that_its_backend_expects_in_if_match() {
+    let response = "HTTP/1.1 200 OK\r\nETag: \"v1\"\r\nAccept-Ranges: bytes\r\nContent-Length: 2\r\n\r\nhi";
+    let mut api = Api::new("pets").method("GET", "/x", proxy(&format!("http://{}/", hasty(response, Then::Keeps))));
+    api.rest_api.minimum_compression_size = Some(0);
+    let node = DataNode::start_with(settings(), Board::of(Rows::default().deploy(&api, stage()))).await.unwrap();
+    let address = node.http();
+    let request = format!("GET /dev/x HTTP/1.1\r\n{HOST}Accept-Encoding: gzip\r\n\r\n");
+    let head = blocking(move || Client::connect(address).request(&request).head).await;
+    let headers = ["content-encoding", "etag", "accept-ranges"].map(|name| field(&head, name));
+    assert_eq!(headers, [Some("gzip".to_owned()), Some("\"v1\"".to_owned()), None]);
+    node.shutdown().await;
+}

@@ -6,6 +6,7 @@
 //!
 //! Only integrations with transfer settings use trait objects.
 
+use std::io;
 use std::pin::Pin;
 use std::rc::Rc;
 use std::task::{Context, Poll, ready};
@@ -59,6 +60,11 @@ impl Body {
     /// Wraps a stream. It is dropped after its end, its trailers or its first error.
     pub fn boxed(body: impl http_body::Body<Data = Bytes, Error = Fault> + 'static) -> Self {
         Self::Boxed(BoxedBody(Box::pin(body)))
+    }
+
+    /// Returns whether only the end of the connection will end this body, so that a cut cannot be detected (RFC 9112, section 8).
+    pub fn ends_with_connection(&self) -> bool {
+        matches!(self, Self::Streaming(download) if download.framing == Framing::UntilClose)
     }
 }
 
@@ -259,7 +265,12 @@ impl Download {
     fn poll_more(&mut self, cx: &mut Context<'_>) -> Poll<Result<(), Fault>> {
         let Some(conn) = &mut self.conn else { return Poll::Ready(Ok(())) };
         conn.release_buffer();
-        match conn.poll_fill(cx) {
+        let read = conn.poll_fill(cx).map(|result| match result {
+            // Many servers omit TLS's `close_notify`. The framing then decides whether the body is complete, as without TLS.
+            Err(error) if error.kind() == io::ErrorKind::UnexpectedEof => Ok(0),
+            result => result,
+        });
+        match read {
             Poll::Pending => self.poll_stall(cx).map(Err),
             Poll::Ready(Ok(0)) if self.framing == Framing::UntilClose => {
                 self.framing = Framing::Length { left: 0 };

@@ -209,8 +209,8 @@ fn bad() -> Vec<Case> {
         ),
         case("RFC 9112, 5.1: space before a colon", "HTTP/1.1 200 OK\r\nContent-Length : 0\r\n\r\n", Err(BadResponse)),
         case(
-            "RFC 9112, 5.2: a folded line",
-            "HTTP/1.1 200 OK\r\nX: a\r\n b\r\nContent-Length: 0\r\n\r\n",
+            "RFC 9112, 5.2: a folded length is no number",
+            "HTTP/1.1 200 OK\r\nContent-Length: 1\r\n 0\r\n\r\n0123456789",
             Err(BadResponse),
         ),
         case(

@@ -193,28 +193,31 @@ fn addresses_can_be_named_by_certificates() {
 }
 
 #[test]
-fn a_body_that_tls_cuts_short_is_not_whole() {
+fn without_close_notify_a_body_is_whole_only_if_it_has_no_other_framing() {
     let trusted = Authority::new();
     let file = CaFile::new("cut", &trusted.issuer.pem());
     let tls = UpstreamTls::load(SystemRoots::Ignored, std::slice::from_ref(&file.0)).unwrap();
     let acceptor = acceptor(trusted.sign(&named("localhost")));
     on_a_core(async {
-        for (ending, expected) in
-            [("with close_notify", Ok((200, "hi".to_owned()))), ("without", Err(FaultKind::Reset))]
-        {
+        for (response, sends_close_notify, expected) in [
+            ("HTTP/1.1 200 OK\r\n\r\nhi", true, Ok((200, "hi".to_owned()))),
+            ("HTTP/1.1 200 OK\r\n\r\nhi", false, Ok((200, "hi".to_owned()))),
+            ("HTTP/1.1 200 OK\r\nContent-Length: 3\r\n\r\nhi", false, Err(FaultKind::Reset)),
+            ("HTTP/1.1 200 OK\r\nTransfer-Encoding: chunked\r\n\r\n2\r\nhi\r\n", false, Err(FaultKind::Reset)),
+        ] {
             let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
             let upstreams = Upstreams::new(UpstreamSettings::default(), tls.clone());
             let proxy = proxy_to(Scheme::Https, "localhost", listener.local_addr().unwrap().port());
             let serve = async {
                 let stream = accept(&listener).await;
                 let mut peer = Peer::new(acceptor.accept(stream).await.unwrap());
-                peer.answer("HTTP/1.1 200 OK\r\n\r\nhi").await;
-                if expected.is_ok() {
+                peer.answer(response).await;
+                if sends_close_notify {
                     peer.shut_down().await;
                 }
             };
             let (answer, ()) = tokio::join!(async { text(get(&upstreams, &proxy).await).await }, serve);
-            assert_eq!(answer, expected, "RFC 9112, 9.8: {ending}");
+            assert_eq!(answer, expected, "{response:?}, close_notify: {sends_close_notify}");
         }
     });
 }

@@ -76,12 +76,8 @@ pub(crate) fn compress(reply: &mut Reply, least: u64, asked: &HeaderMap) {
     *reply.body_mut() = body.compressed(coding);
     let headers = reply.headers_mut();
     headers.insert(header::CONTENT_ENCODING, HeaderValue::from_static(coding.as_str()));
-    // RFC 9110, section 8.8.3.3: a strong tag does not apply to the compressed bytes.
-    let strong = headers.get(header::ETAG).filter(|tag| tag.as_bytes().starts_with(b"\""));
-    let weak = strong.and_then(|tag| HeaderValue::from_bytes(&[b"W/", tag.as_bytes()].concat()).ok());
-    if let Some(weak) = weak {
-        headers.insert(header::ETAG, weak);
-    }
+    // `ETag` is unchanged, because a weak tag would fail every `If-Match`. The backend's ranges do not fit the compressed bytes.
+    headers.remove(header::ACCEPT_RANGES);
 }
 
 /// Whether the client accepts a coding (RFC 9110, section 12.5.3).

@@ -23,7 +23,7 @@ use std::time::{Duration, Instant};
 use http::{HeaderMap, HeaderValue, StatusCode};
 use sluice_authorize::Decision;
 use sluice_compile::{CallerIdentity, CompiledMethod, CompiledPlan, Cors, ExecutionLog, KeyId, Signatory};
-use sluice_integrate::Upstreams;
+use sluice_integrate::{Body, Upstreams};
 use sluice_model::protocol::Protocol;
 
 use crate::context::domain::DomainRequest;
@@ -71,6 +71,8 @@ pub(crate) struct Exchange {
     integrated: Option<Duration>,
     /// Whether a backend responded with 401 or 403.
     is_rejected_by_backend: Cell<bool>,
+    /// Whether a backend's response body may be incomplete without an error.
+    has_unframed_body: Cell<bool>,
     throttled: Option<ThrottledBy>,
     /// The result of the cache lookup. Set only for methods with caching.
     looked_up: Option<CacheResult>,
@@ -177,6 +179,7 @@ impl Exchange {
             integration_status: None,
             integrated: None,
             is_rejected_by_backend: Cell::new(false),
+            has_unframed_body: Cell::new(false),
             throttled: None,
             looked_up: None,
             authorized: None,
@@ -328,6 +331,17 @@ impl Exchange {
         if description.is_some() || self.extras.is_some() {
             self.extras.get_or_insert_default().backend_error = description;
         }
+    }
+
+    /// Records how the body of any of the request's backend calls is framed.
+    pub(crate) fn note_framing(&self, body: &Body) {
+        if body.ends_with_connection() {
+            self.has_unframed_body.set(true);
+        }
+    }
+
+    pub(crate) fn has_unframed_body(&self) -> bool {
+        self.has_unframed_body.get()
     }
 
     pub(crate) fn backend_error(&self) -> Option<&str> {

@@ -288,6 +288,12 @@ impl CacheContext {
             fetching.pass(unfit, (exchange, LOOKUP_PHASE));
             return Ok(BackendResponse { status, headers, body });
         }
+        exchange.note_framing(&body);
+        if exchange.has_unframed_body() {
+            let why = "the backend sent neither Content-Length nor chunks, so the body may be incomplete";
+            fetching.pass((UncacheableScope::One, why), (exchange, LOOKUP_PHASE));
+            return Ok(BackendResponse { status, headers, body });
+        }
         let most = limits::CACHED_ANSWER_BYTES_MAX;
         match exchange.upstreams().whole_or_streaming(body, most, BUFFERING_TIMEOUT).await {
             Ok(Ok(bytes)) => {

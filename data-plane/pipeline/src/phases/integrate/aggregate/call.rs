@@ -96,6 +96,7 @@ async fn send(request: &AggregateRequest<'_>, index: usize) -> Result<Buffered, 
     };
     hide_session_token(request, &proxy).await;
     let BackendResponse { status, headers, body } = function_output(request, backend, response?)?;
+    exchange.note_framing(&body);
     let (bytes_max, left) =
         (aggregate.plan.calls[index].response_bytes_max, proxy.timeout.saturating_sub(began.elapsed()));
     let body = exchange.upstreams().whole(body, bytes_max, left).await.map_err(response_fault)?;
