@@ -19,7 +19,7 @@
 //!
 //! # Invariants
 //!
-//! - Bodies stream in both directions, one read at a time. Large bodies that must be buffered count against a [`MemoryBudget`].
+//! - A body streams, one read at a time, unless the caller buffers it. Large buffered bodies count against a [`MemoryBudget`].
 //! - Every wait for a backend has a timeout, and every failed call yields one [`Fault`].
 //! - `fields` decides which headers are forwarded, and `upstreams::retry` which HTTP/1.1 requests are retried. Both cite the RFCs.
 //! - A connection stays on the core that opened it.
@@ -51,7 +51,7 @@ pub use body::budget::{Client, MemoryBudget};
 pub use body::coding::{Coding, DecodeEnd};
 pub use body::compress::Deflating;
 pub use body::copy::BodyCopy;
-pub use body::request::{Guard, RequestBody};
+pub use body::request::{Guard, RequestBody, upload_buffer::UploadLimit};
 pub use body::response::{Body, BoxedBody, Download};
 pub use breaker::{BreakerAttempt, CircuitBreaker};
 pub use call::{BackendResponse, Call, Forwarded, ForwardingMode, Traceparent, Values};

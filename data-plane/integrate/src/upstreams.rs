@@ -29,7 +29,7 @@ use tokio::time::{Instant, MissedTickBehavior, interval, timeout_at};
 use crate::body::budget::MemoryBudget;
 use crate::body::copy::BodyCopy;
 use crate::body::idle_timer::IdleTimer;
-use crate::body::request::RequestBody;
+use crate::body::request::{RequestBody, upload_buffer::UploadLimit};
 use crate::body::response::{Body, BodyBuilder};
 use crate::call::{BackendResponse, Call};
 use crate::counters::{Counters, add};
@@ -200,6 +200,17 @@ impl Upstreams {
         held.inspect_err(|fault| self.0.counters.failed(fault.kind))
     }
 
+    /// Buffers a request body for its backend's sake. If that would exceed a limit, returns the limit, and the body streams from its start.
+    ///
+    /// # Errors
+    /// Any error from reading the client's body.
+    pub async fn buffer_upload(&self, body: &mut RequestBody) -> Result<Option<UploadLimit>, Fault> {
+        if !body.is_stream() {
+            return Ok(None);
+        }
+        body.buffer_upload(&self.0.room).await.inspect_err(|fault| self.0.counters.failed(fault.kind))
+    }
+
     /// Reads a request body until it ends or exceeds `bytes_max` bytes, and returns that prefix. The whole body can still be sent
     /// afterwards.
     ///
@@ -312,7 +323,8 @@ impl Core {
         body: &RequestBody,
         deadline: Instant,
     ) -> Result<(), Fault> {
-        let payload = if body.is_stream() {
+        // Only S3 gets such a body, and needs no hash of it. Hashing a large one would delay the core's other requests.
+        let payload = if body.is_stream() || body.is_buffered_upload() {
             Payload::Streamed
         } else {
             Payload::Held(body.as_replayable().map(|bytes| &**bytes).unwrap_or_default())

@@ -21,7 +21,7 @@ const WAIT: RangeInclusive<Duration> = Duration::from_secs(1)..=Duration::from_s
 const DRAIN: RangeInclusive<Duration> = Duration::ZERO..=Duration::from_secs(3_600);
 const STREAM_IDLE: RangeInclusive<Duration> = Duration::from_secs(1)..=Duration::from_secs(86_400);
 const BACKEND_IDLE: RangeInclusive<Duration> = Duration::ZERO..=Duration::from_secs(3_600);
-/// The allowed range of the request body limit, in bytes. Bodies are streamed, so in practice the integration timeout limits their size.
+/// The allowed range of the request body limit, in bytes. Large bodies stream, so in practice the integration timeout limits their size.
 const BODY: RangeInclusive<u64> = 1 << 10..=16 << 30;
 /// The allowed range of the memory for buffered bodies, in bytes. The minimum fits the largest buffered body and its transformed copy.
 const HELD_BODIES: RangeInclusive<u64> = 32 << 20..=1 << 40;

@@ -23,4 +23,5 @@ mod settings;
 mod spreading;
 mod telling;
 mod tls;
+mod uploads;
 mod validating;

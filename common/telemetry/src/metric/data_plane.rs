@@ -194,6 +194,13 @@ pub const QUOTA_WAITS: Metric = metric(
 /// Connections opened to backends.
 pub const UPSTREAM_CONNECTIONS: Metric =
     metric("sluice_upstream_connections_total", Unit::Count, "connections opened to backends", &[]);
+/// Counts request bodies that were streamed to their backend because buffering them would have exceeded a limit.
+pub const UPLOADS_STREAMED: Metric = metric(
+    "sluice_uploads_streamed_total",
+    Unit::Count,
+    "request bodies that were streamed to their backend because buffering them would have exceeded a limit",
+    &[KIND],
+);
 /// Counts retries of backend calls. A call is retried after a pooled connection closes, or to try another VPC link target.
 pub const UPSTREAM_RETRIES: Metric = metric(
     "sluice_upstream_retries_total",

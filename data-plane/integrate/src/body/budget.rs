@@ -7,6 +7,8 @@
 //! - A body that is still arriving after [`SLOW_BODY_GRACE`] is rejected, so slow clients cannot pin the budget.
 //! - A client that already has one buffered body is limited to a quarter of the budget, so one address leaves half for the others.
 //!
+//! Uploads to HTTP backends can stream instead of failing. They have their own share ([`UploadShare`]), and do not count towards that half.
+//!
 //! Bodies of up to [`UNCOUNTED_BYTES_MAX`] are not counted; connection limits cover them. Responses and template output are not charged to
 //! any client.
 
@@ -34,12 +36,23 @@ const SCARCITY_CHECK_INTERVAL: Duration = Duration::from_secs(1);
 pub struct MemoryBudget {
     bytes_max: u64,
     taken: AtomicU64,
+    /// The part of `taken` that uploads to HTTP backends have reserved.
+    uploads: AtomicU64,
     /// Reserved bytes per client. Clients without a reservation have no entry.
     clients: Mutex<AHashMap<Client, u64>>,
 }
 
 /// Identifies a client for memory accounting: its IP address or network prefix, as an integer.
 pub type Client = u128;
+
+/// The part of the budget up to which all uploads together may grow for the sake of one.
+#[derive(Debug, Clone, Copy)]
+pub(crate) enum UploadShare {
+    /// A quarter.
+    DeclaredLength,
+    /// Three eighths, because many backends cannot read a body that streams without a length.
+    UnknownLength,
+}
 
 impl Default for MemoryBudget {
     fn default() -> Self {
@@ -50,7 +63,7 @@ impl Default for MemoryBudget {
 impl MemoryBudget {
     /// Creates a budget of `bytes_max` bytes.
     pub fn new(bytes_max: u64) -> Self {
-        Self { bytes_max, taken: AtomicU64::new(0), clients: Mutex::default() }
+        Self { bytes_max, taken: AtomicU64::new(0), uploads: AtomicU64::new(0), clients: Mutex::default() }
     }
 
     /// Returns the number of bytes currently reserved.
@@ -58,9 +71,9 @@ impl MemoryBudget {
         self.taken.load(Relaxed)
     }
 
-    /// Returns whether more than half of the budget is reserved.
+    /// Returns whether more than half of the budget is reserved, not counting uploads.
     fn is_scarce(&self) -> bool {
-        self.taken() > self.bytes_max / 2
+        self.taken().saturating_sub(self.uploads.load(Relaxed)) > self.bytes_max / 2
     }
 
     /// Reserves memory for an already buffered body, charged to `client`.
@@ -71,6 +84,30 @@ impl MemoryBudget {
         let mut taken = Reservation::nothing(self, client);
         taken.grow(bytes.len())?;
         Ok(kept(bytes, taken))
+    }
+
+    /// Reserves memory for an upload, or for its first chunk.
+    ///
+    /// # Errors
+    /// `NoRoom` if the budget or the share is exhausted.
+    pub(crate) fn reserve_upload(self: &Arc<Self>, bytes: Bytes, share: UploadShare) -> Result<Bytes, Fault> {
+        // Small uploads are common, and must not touch the memory that all cores share.
+        if bytes.len() <= UNCOUNTED_BYTES_MAX {
+            return Ok(bytes);
+        }
+        let mut taken = Reservation::for_upload(self, share);
+        taken.grow(bytes.len())?;
+        Ok(kept(bytes, taken))
+    }
+
+    /// Adds `more` bytes to the memory usage of uploads, and fails if that exceeds `share`.
+    fn share_uploads(&self, share: UploadShare, more: u64) -> Result<(), Fault> {
+        let bytes_max = match share {
+            UploadShare::DeclaredLength => self.bytes_max / 4,
+            UploadShare::UnknownLength => self.bytes_max / 8 * 3,
+        };
+        let added = self.uploads.fetch_update(Relaxed, Relaxed, |all| Some(all + more).filter(|all| *all <= bytes_max));
+        added.map(drop).map_err(|_| Fault::before_sending(FaultKind::NoRoom, "uploads have used their share of memory"))
     }
 
     /// Adds `more` bytes to `client`'s memory usage, and fails if that exceeds its fair share. `had` is the number of bytes already
@@ -95,12 +132,17 @@ impl MemoryBudget {
 struct Reservation {
     room: Arc<MemoryBudget>,
     client: Option<Client>,
+    upload: Option<UploadShare>,
     bytes: u64,
 }
 
 impl Reservation {
     fn nothing(room: &Arc<MemoryBudget>, client: Option<Client>) -> Self {
-        Self { room: Arc::clone(room), client, bytes: 0 }
+        Self { room: Arc::clone(room), client, upload: None, bytes: 0 }
+    }
+
+    fn for_upload(room: &Arc<MemoryBudget>, share: UploadShare) -> Self {
+        Self { room: Arc::clone(room), client: None, upload: Some(share), bytes: 0 }
     }
 
     /// Grows the reservation to cover a body of `bytes` bytes.
@@ -115,6 +157,8 @@ impl Reservation {
                 FaultKind::NoRoom,
                 "the memory for buffering request and response bodies is exhausted (--limits-held-bodies)",
             ))
+        } else if let Some(share) = self.upload {
+            self.room.share_uploads(share, more)
         } else {
             self.client.map_or(Ok(()), |client| self.room.share(client, self.bytes, more))
         };
@@ -130,6 +174,9 @@ impl Reservation {
 impl Drop for Reservation {
     fn drop(&mut self) {
         self.room.taken.fetch_sub(self.bytes, Relaxed);
+        if self.upload.is_some() {
+            self.room.uploads.fetch_sub(self.bytes, Relaxed);
+        }
         let Some(client) = self.client.filter(|_| self.bytes > 0) else { return };
         let mut clients = self.room.clients.lock().unwrap_or_else(PoisonError::into_inner);
         if let Some(has) = clients.get_mut(&client) {
@@ -174,6 +221,12 @@ impl BodyBuffer {
         Self { taken: Reservation::nothing(room, client), bytes: Vec::new(), expected, began: Instant::now() }
     }
 
+    /// Creates an empty buffer for an upload of at most `bytes_max` bytes.
+    pub(crate) fn for_upload(room: &Arc<MemoryBudget>, share: UploadShare, bytes_max: u64) -> Self {
+        let expected = usize::try_from(bytes_max).ok();
+        Self { taken: Reservation::for_upload(room, share), bytes: Vec::new(), expected, began: Instant::now() }
+    }
+
     /// Waits for `piece`, the next chunk of a client's body. Cancel-safe if `piece` is.
     ///
     /// # Errors
@@ -203,7 +256,10 @@ impl BodyBuffer {
     pub(crate) fn push(&mut self, piece: &[u8]) -> Result<(), Fault> {
         let needed = self.bytes.len() + piece.len();
         if needed > self.bytes.capacity() {
-            let ahead = 2 * self.bytes.capacity();
+            let mut ahead = 2 * self.bytes.capacity();
+            if needed <= UNCOUNTED_BYTES_MAX {
+                ahead = ahead.min(UNCOUNTED_BYTES_MAX);
+            }
             let capacity = needed.max(self.expected.map_or(ahead, |expected| ahead.min(expected)));
             self.taken.grow(capacity)?;
             self.bytes.reserve_exact(capacity - self.bytes.len());
@@ -270,6 +326,18 @@ mod tests {
         drop((of_one, of_others));
         assert!(room.clients.lock().unwrap().is_empty());
         assert!(room.keep(vec![0; 900_000].into(), Some(1)).is_ok(), "a body alone may have all");
+    }
+
+    #[test]
+    fn uploads_leave_more_than_half_of_the_budget_and_do_not_make_it_scarce() {
+        let room = Arc::new(MemoryBudget::new(800_000));
+        let fill = |share| std::iter::from_fn(|| room.reserve_upload(vec![0; 100_000].into(), share).ok()).collect();
+        let uploads: [Vec<_>; 2] = [UploadShare::DeclaredLength, UploadShare::UnknownLength].map(fill);
+        assert_eq!(uploads.each_ref().map(Vec::len), [2, 1]);
+        let validated = room.keep(vec![0; 400_000].into(), Some(1)).unwrap();
+        assert!(!room.is_scarce());
+        drop((uploads, validated));
+        assert_eq!((room.taken(), room.uploads.load(Relaxed)), (0, 0));
     }
 
     #[test]

@@ -5,6 +5,8 @@
 //!
 //! Only HTTP/2 backends get trailers. AWS drops `Trailer` and `TE` (RFC 9110, section 6.5.1 allows it).
 
+pub(crate) mod upload_buffer;
+
 use std::cell::Cell;
 use std::error::Error as _;
 use std::fmt;
@@ -34,6 +36,8 @@ pub struct RequestBody {
     source: Source,
     /// Whether the gateway decompresses the body.
     is_undone: bool,
+    /// Whether the body was buffered only to spare the backend the wait, and not because anything needs its bytes.
+    is_buffered_upload: bool,
     /// The client whose share of the memory budget is charged if the body is buffered.
     client: Option<Client>,
 }
@@ -141,7 +145,7 @@ impl RequestBody {
             Some(whole) => Self::full(whole).source,
             None => Source::Adapter(Box::new(Adapter::DecompressingBody(inflating))),
         };
-        Ok(Self { source, is_undone: true, client: self.client })
+        Ok(Self { source, is_undone: true, is_buffered_upload: false, client: self.client })
     }
 
     /// Starts copying up to `bytes_max` bytes as the body streams. Returns `None` if the body is not a stream.
@@ -194,10 +198,15 @@ impl RequestBody {
             Source::Full(bytes) => Source::Full(bytes.clone()),
             Source::Stream { .. } | Source::Adapter(_) => return None,
         };
-        Some(Self { source, is_undone: self.is_undone, client: self.client })
+        Some(Self { source, ..*self })
     }
 
-    pub(crate) fn is_stream(&self) -> bool {
+    pub(crate) fn is_buffered_upload(&self) -> bool {
+        self.is_buffered_upload
+    }
+
+    /// Returns whether any of the body has yet to be read from the client or decompressed.
+    pub fn is_stream(&self) -> bool {
         matches!(self.source, Source::Stream { .. } | Source::Adapter(_))
     }
 
@@ -363,7 +372,7 @@ fn unread(error: &hyper::Error) -> Fault {
 
 impl From<Source> for RequestBody {
     fn from(source: Source) -> Self {
-        Self { source, is_undone: false, client: None }
+        Self { source, is_undone: false, is_buffered_upload: false, client: None }
     }
 }
 

@@ -249,6 +249,10 @@ impl Upload {
         let of_wire = count.min(unsent.len());
         self.sent += of_wire;
         self.piece.advance(count - of_wire);
+        if self.piece.is_empty() && count > of_wire {
+            // An empty slice would retain the chunk, and its share of the memory budget.
+            self.piece = Bytes::new();
+        }
         // A partly sent stream is never retried, so the written bytes can be dropped.
         if self.sent == self.wire.len() && self.body.is_stream() {
             self.wire.clear();

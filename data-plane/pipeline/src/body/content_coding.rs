@@ -15,8 +15,8 @@ use crate::fault::integration::call_fault;
 use crate::fault::{Fault, FaultKind};
 use crate::flow::Reply;
 
-/// The maximum size of a compressed request body that is buffered before decompression. Buffering lets a short body reach the backend with
-/// `Content-Length`, as on AWS; larger ones are sent chunked.
+/// The maximum size of a compressed request body that is buffered before decompression. A short body then has a
+/// `Content-Length` even if uploads stream.
 const BUFFERED_BYTES_MAX: u64 = 32 * 1024;
 
 /// Whether the request body has a content coding.

@@ -2,7 +2,7 @@
 //!
 //! `Mapped` identifies the integration and holds the values that its mappings can use. They are written once, directly
 //! into the outgoing head: see [`Mapped::values`]. `mapping` runs the templates of non-proxy integrations; other bodies
-//! pass through.
+//! pass through, after they have been buffered.
 
 use std::rc::Rc;
 use std::time::Duration;
@@ -110,6 +110,13 @@ impl<'v> Phase<'v> for MapRequest {
                 return Err(Fault::new(FaultKind::ApiConfigurationError, why.to_string()).into());
             }
         };
+        if routed.received.body.is_stream() && !routed.route.method.streams_uploads && target.is_http_backend() {
+            // Before the cache lookup and the backend's limits, so that a slow client holds up no other request.
+            let limit = self.core.upstreams.buffer_upload(&mut routed.received.body).await.map_err(call_fault)?;
+            if let Some(limit) = limit {
+                self.core.tally.count_streamed_upload(limit);
+            }
+        }
         Ok(Mapped { routed, caller, target })
     }
 }
@@ -122,6 +129,11 @@ impl Target<'_> {
             Self::Function(_) => true,
             Self::Prepared(prepared) => prepared.is_function(),
         }
+    }
+
+    /// Whether the request body goes to an HTTP server. A remote function's endpoint is one.
+    fn is_http_backend(&self) -> bool {
+        self.backend().is_some() && self.invocation().is_none_or(|invocation| invocation.local.is_none())
     }
 
     /// The backend or Invoke endpoint; `None` for a mock or an aggregate.

@@ -12,7 +12,7 @@ use std::sync::atomic::{AtomicU64, Ordering};
 use std::sync::{Arc, Mutex, PoisonError};
 use std::time::Duration;
 
-use sluice_integrate::FaultKind;
+use sluice_integrate::{FaultKind, UploadLimit};
 
 use crate::telemetry::resource_limit::{BOUNDS, ResourceLimit};
 
@@ -203,6 +203,7 @@ pub struct CoreCounters {
     let_in: [Count; THROTTLED_BY.len()],
     bounds: [Count; BOUNDS.len()],
     faults: [Count; FaultKind::ALL.len()],
+    streamed_uploads: [Count; UploadLimit::LABELS.len()],
     stages: Mutex<BTreeMap<StageName, Arc<StageCounters>>>,
     targets: Mutex<BTreeMap<TargetName, TargetCounters>>,
     waf_rules: Mutex<BTreeMap<WafRuleName, Arc<WafRuleCounters>>>,
@@ -252,6 +253,15 @@ impl CoreCounters {
     /// Returns the number of failed integration calls by kind, in the order of [`FaultKind::ALL`].
     pub fn fault_counts(&self) -> [u64; FaultKind::ALL.len()] {
         std::array::from_fn(|kind| self.faults[kind].get())
+    }
+
+    pub(crate) fn count_streamed_upload(&self, limit: UploadLimit) {
+        self.streamed_uploads[limit as usize].add(1);
+    }
+
+    /// Returns the number of uploads that streamed because of the limit at `index` in [`UploadLimit::LABELS`].
+    pub fn streamed_uploads(&self, index: usize) -> u64 {
+        self.streamed_uploads.get(index).map_or(0, Count::get)
     }
 
     /// Returns a stage's counters, and creates them on first use. This takes a lock, so cache the result.

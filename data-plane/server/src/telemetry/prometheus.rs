@@ -5,7 +5,7 @@
 use std::{collections::BTreeMap, fmt::Write as _, sync::Arc};
 
 use sluice_function::FunctionTotals;
-use sluice_integrate::FaultKind;
+use sluice_integrate::{FaultKind, UploadLimit};
 use sluice_pipeline::ProtectionGauges;
 use sluice_pipeline::tally::{
     CACHE_RESULTS, CLASSES, CoreCounters, Count, LATENCY_BOUNDS_S, LatencySummary, StageName, Summary, THROTTLED_BY,
@@ -49,6 +49,7 @@ pub(crate) fn render(cores: &[Arc<CoreCounters>], standing: &NodeGauges) -> Stri
     page.throttled(cores);
     page.admitted(cores);
     page.faults(cores);
+    page.streamed_uploads(cores);
     let total = |count: fn(&CoreCounters) -> &Count| cores.iter().map(|core| count(core).get()).sum::<u64>();
     let (accepted, closed) = (total(|core| &core.accepted), total(|core| &core.closed));
     page.single(&metric::CONNECTIONS_TAKEN, "counter", accepted);
@@ -199,6 +200,13 @@ impl Page {
             let count: u64 = cores.iter().map(|core| core.fault_counts()[kind as usize]).sum();
             self.line(format_args!("{name}{{{}=\"{}\"}} {count}", metric::KIND, kind.label()));
         }
+    }
+
+    fn streamed_uploads(&mut self, cores: &[Arc<CoreCounters>]) {
+        let total = |index| cores.iter().map(|core| core.streamed_uploads(index)).sum();
+        let counts: Vec<_> =
+            UploadLimit::LABELS.iter().enumerate().map(|(index, kind)| (*kind, total(index))).collect();
+        self.by_kind(&metric::UPLOADS_STREAMED, &counts);
     }
 
     fn targets(&mut self, cores: &[Arc<CoreCounters>]) {

@@ -72,7 +72,12 @@ impl Wire {
     }
 
     pub(crate) fn send(&mut self, kind: u8, flags: u8, stream: u32, payload: &[u8]) {
-        self.0.write_all(&encoded(kind, flags, stream, payload)).unwrap();
+        self.send_bytes(&encoded(kind, flags, stream, payload));
+    }
+
+    /// Sends encoded frames in one write.
+    pub(crate) fn send_bytes(&mut self, frames: &[u8]) {
+        self.0.write_all(frames).unwrap();
     }
 
     /// Starts a POST on stream 1 and leaves its body open.

@@ -15,6 +15,7 @@ use std::sync::{Arc, Mutex};
 use std::time::{Duration, Instant};
 
 use sluice_data::{DataNode, Settings};
+use sluice_proto::model::{Integration, MethodSetting, Stage};
 
 use crate::fixture::{Api, Board, Rows, mock, proxy, stage};
 
@@ -245,6 +246,21 @@ impl Client {
         }
     }
 
+    /// Closes only the sending side.
+    pub(crate) fn half_close(&self) {
+        self.writer.shutdown(Shutdown::Write).unwrap();
+    }
+
+    /// Closes the connection with a reset.
+    pub(crate) fn reset(self) {
+        socket2::SockRef::from(&self.writer).set_linger(Some(Duration::ZERO)).unwrap();
+    }
+
+    /// Reads until the connection ends, and returns the error if it does not end in order.
+    pub(crate) fn read_to_end(&mut self) -> std::io::Result<usize> {
+        self.reader.read_to_end(&mut Vec::new())
+    }
+
     pub(crate) fn hang_up(self) {
         self.writer.shutdown(Shutdown::Both).unwrap();
     }
@@ -280,4 +296,29 @@ pub(crate) fn wait_until(what: &str, mut condition: impl FnMut() -> bool) {
 /// Runs blocking client code on a separate thread, so that it does not stall the node's runtime.
 pub(crate) async fn blocking<T: Send + 'static>(code: impl FnOnce() -> T + Send + 'static) -> T {
     tokio::task::spawn_blocking(code).await.unwrap()
+}
+
+/// Returns the value of a Prometheus series, such as `name{label="value"}`. An absent series is zero.
+pub(crate) fn metric(node: SocketAddr, series: &str) -> u64 {
+    let page = operations(node, "/metrics").body;
+    let value = page.lines().find_map(|line| line.strip_prefix(series)?.strip_prefix(' '));
+    value.map_or(0, |value| value.parse().unwrap())
+}
+
+/// Returns the number of requests to the `dev` stage that ended with a class of statuses, or with `hung_up`.
+pub(crate) fn requests(node: SocketAddr, class: &str) -> u64 {
+    metric(node, &format!(r#"sluice_requests_total{{api_id="pets",stage="dev",status="{class}"}}"#))
+}
+
+/// Starts a node whose stage `dev` sends every request for `/x` to `integration`, with `setting` as its method setting.
+pub(crate) async fn node_with(settings: Settings, integration: Integration, setting: MethodSetting) -> DataNode {
+    let api = Api::new("pets").method("GET", "/x", integration.clone()).method("ANY", "/x", integration);
+    let method_settings = [("*/*".to_owned(), setting)].into();
+    let stage = Stage { cache_cluster_enabled: Some(true), method_settings, ..stage() };
+    DataNode::start_with(settings, Board::of(Rows::default().deploy(&api, stage))).await.unwrap()
+}
+
+/// Builds the head of a request for `/x` on the `dev` stage. `framing` is a header line.
+pub(crate) fn upload_head(method: &str, framing: &str) -> String {
+    format!("{method} /dev/x HTTP/1.1\r\nHost: pets.execute-api.localhost\r\n{framing}\r\n\r\n")
 }

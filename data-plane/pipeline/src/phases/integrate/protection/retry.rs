@@ -43,7 +43,7 @@ pub(super) fn is_allowed(mapped: &Mapped<'_>, exchange: &Exchange) -> bool {
         && exchange.web_socket().is_none()
 }
 
-/// Buffers a small body of known length. Any other body streams, and is sent only once.
+/// Buffers a streaming body if it is small and its length is known. Any other streaming body is sent only once.
 pub(super) async fn buffer(body: &mut RequestBody, exchange: &Exchange) -> Result<(), Fault> {
     if body.try_clone().is_none() && body.exact_len().is_some_and(|length| length <= BODY_BYTES_MAX) {
         exchange.upstreams().hold(body, BODY_BYTES_MAX).await.map_err(call_fault)?;
