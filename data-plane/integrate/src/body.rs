@@ -7,6 +7,7 @@ pub(crate) mod compress;
 pub(crate) mod copy;
 pub(crate) mod decompress;
 pub(crate) mod discard;
+pub(crate) mod end_observer;
 pub(crate) mod idle_timer;
 pub(crate) mod read_ahead;
 pub(crate) mod request;

@@ -1,7 +1,8 @@
 //! The circuit breaker that ejects the targets of VPC links and protects the backends of methods.
 //!
 //! Consecutive failures open the breaker. When the open time has passed, one probe either closes the breaker or doubles that
-//! time, up to a limit. The caller supplies the clock and any locking.
+//! time, up to a limit. A response can take long to end, so its head closes the breaker on probation. The caller supplies the clock and
+//! any locking.
 
 use std::time::Duration;
 
@@ -15,6 +16,8 @@ pub struct CircuitBreaker {
     failures: u32,
     /// Unless the breaker is closed: when the next probe is due, and the number of consecutive open periods.
     open: Option<(Instant, u32)>,
+    /// On probation: the number of consecutive open periods that came before.
+    earlier_periods: u32,
 }
 
 /// The role of a request in a circuit breaker.
@@ -55,6 +58,14 @@ impl CircuitBreaker {
         }
     }
 
+    /// Admits requests again, but forgets no failure: unless a success comes first, the next failure starts a longer open period. Returns
+    /// whether the breaker was open.
+    pub fn close_on_probation(&mut self) -> bool {
+        let Some((_, periods)) = self.open.take() else { return false };
+        self.earlier_periods = periods;
+        true
+    }
+
     /// Records a success. Returns whether it closed the breaker.
     pub fn record_success(&mut self) -> bool {
         !std::mem::take(self).is_closed()
@@ -64,7 +75,7 @@ impl CircuitBreaker {
     pub fn record_failure(&mut self, policy: &BreakerPolicy, attempt: BreakerAttempt, now: Instant) -> bool {
         self.failures = self.failures.saturating_add(1);
         let periods = match self.open {
-            None if self.failures >= policy.failures => 1,
+            None if self.failures >= policy.failures => self.earlier_periods.saturating_add(1),
             Some((_, periods)) if attempt == BreakerAttempt::Probe => periods.saturating_add(1),
             // Requests that were already in flight do not extend the open time.
             None | Some(_) => return false,

@@ -288,7 +288,7 @@ impl Gateway {
             exchange
                 .note("map_response", "answer", || message(reply.status().as_str(), reply.headers(), &Bytes::new()));
         }
-        reply.map(|body| ResponseBody::new(body, completion))
+        reply.map(|body| ResponseBody::new(body, completion, parts))
     }
 
     /// Determines the API type of a request that was rejected before routing, so that the error has the right format. If the body was too

@@ -277,6 +277,10 @@ async fn answer(
     if let Some(spelling) = spelling {
         spelling.recycle(parts.extensions);
     }
+    if version == Version::HTTP_10 {
+        // HTTP/1.0 has no chunks (RFC 9112, section 8).
+        session.watch.set_needs_reset(response.body().size_hint().exact().is_none());
+    }
     let owed = session.watch.owe();
     answering.is_whole = response.body().is_end_stream();
     Ok(response.map(|body| TruncatedBody::new(WatchedBody { body, owed, answering }, Rc::clone(&session.watch))))

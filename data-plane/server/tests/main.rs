@@ -5,6 +5,7 @@
 mod access_logs;
 mod caching;
 mod conforming;
+mod cut_responses;
 mod draining;
 mod early_answers;
 #[path = "../../pipeline/tests/fixture/mod.rs"]

@@ -29,12 +29,16 @@ impl Body {
         within: Duration,
         room: &Arc<MemoryBudget>,
     ) -> Result<Option<Bytes>, Fault> {
-        let late = |_| Err(Fault::new(FaultKind::Timeout, "the integration timed out while reading the response body"));
         match self {
             Self::Empty | Self::Upgraded(_) => Ok(Some(Bytes::new())),
             Self::Full(bytes) => Ok((bytes.len() as u64 <= bytes_max).then_some(bytes)),
-            streaming @ (Self::Streaming(_) | Self::Deflating(_) | Self::Boxed(_)) => {
-                tokio::time::timeout(within, streaming.gathered(bytes_max, room)).await.unwrap_or_else(late)
+            mut streaming @ (Self::Streaming(_) | Self::Deflating(_) | Self::Boxed(_)) => {
+                if let Ok(result) = tokio::time::timeout(within, streaming.gathered(bytes_max, room)).await {
+                    return result;
+                }
+                let fault = Fault::new(FaultKind::Timeout, "the integration timed out while reading the response body");
+                streaming.fail(&fault);
+                Err(fault)
             }
         }
     }
@@ -86,12 +90,12 @@ impl Body {
         }
     }
 
-    async fn gathered(mut self, bytes_max: u64, room: &Arc<MemoryBudget>) -> Result<Option<Bytes>, Fault> {
+    async fn gathered(&mut self, bytes_max: u64, room: &Arc<MemoryBudget>) -> Result<Option<Bytes>, Fault> {
         if self.size_hint().lower() > bytes_max {
             return Ok(None);
         }
         let mut all = BodyBuffer::new(room, None, self.size_hint().exact());
-        while let Some(frame) = poll_fn(|cx| Pin::new(&mut self).poll_frame(cx)).await {
+        while let Some(frame) = poll_fn(|cx| Pin::new(&mut *self).poll_frame(cx)).await {
             let Ok(data) = frame?.into_data() else { continue };
             // The backend has already processed the request, so a retry is unsafe.
             all.push(&data).map_err(|fault| Fault { retry: Retry::Unsafe, ..fault })?;

@@ -18,7 +18,7 @@ use crate::fault::{Fault, FaultKind};
 /// A body that is being compressed.
 #[derive(Debug)]
 pub struct Deflating {
-    body: Body,
+    pub(super) body: Body,
     compressor: Compress,
     /// Bytes received but not yet compressed.
     input: Bytes,

@@ -17,6 +17,7 @@ use http::header::HeaderMap;
 use http_body::{Frame, SizeHint};
 
 use crate::body::compress::Deflating;
+use crate::body::end_observer::EndObservers;
 use crate::body::idle_timer::IdleTimer;
 use crate::chunked::{Chunked, Decoded};
 use crate::fault::{Fault, FaultKind};
@@ -48,7 +49,7 @@ pub enum Body {
 }
 
 /// A type-erased streaming response body.
-pub struct BoxedBody(Pin<Box<dyn http_body::Body<Data = Bytes, Error = Fault>>>);
+pub struct BoxedBody(Pin<Box<dyn http_body::Body<Data = Bytes, Error = Fault>>>, EndObservers);
 
 impl std::fmt::Debug for BoxedBody {
     fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
@@ -59,7 +60,37 @@ impl std::fmt::Debug for BoxedBody {
 impl Body {
     /// Wraps a stream. It is dropped after its end, its trailers or its first error.
     pub fn boxed(body: impl http_body::Body<Data = Bytes, Error = Fault> + 'static) -> Self {
-        Self::Boxed(BoxedBody(Box::pin(body)))
+        Self::Boxed(BoxedBody(Box::pin(body), EndObservers::default()))
+    }
+
+    /// Returns whether the body is in memory, and so cannot fail.
+    pub fn is_complete(&self) -> bool {
+        matches!(self, Self::Empty | Self::Full(_) | Self::Upgraded(_))
+    }
+
+    /// Calls `callback` when the body ends or is dropped, with the error if it has failed. For a complete body, that is at once.
+    pub fn on_end(&mut self, callback: impl FnOnce(Option<&Fault>) + 'static) {
+        match self.observers() {
+            Some(observers) => observers.add(callback),
+            None => callback(None),
+        }
+    }
+
+    /// Ends the body because of `fault`.
+    pub(crate) fn fail(&mut self, fault: &Fault) {
+        if let Some(observers) = self.observers() {
+            observers.notify(Some(fault));
+        }
+        *self = Self::Empty;
+    }
+
+    fn observers(&mut self) -> Option<&mut EndObservers> {
+        match self {
+            Self::Empty | Self::Full(_) | Self::Upgraded(_) => None,
+            Self::Streaming(download) => Some(&mut download.observers),
+            Self::Deflating(deflating) => deflating.body.observers(),
+            Self::Boxed(BoxedBody(_, observers)) => Some(observers),
+        }
     }
 
     /// Returns whether only the end of the connection will end this body, so that a cut cannot be detected (RFC 9112, section 8).
@@ -76,8 +107,11 @@ impl http_body::Body for Body {
         let body = self.get_mut();
         match body {
             Body::Empty | Body::Upgraded(_) => Poll::Ready(None),
-            Body::Boxed(BoxedBody(boxed)) => {
+            Body::Boxed(BoxedBody(boxed, observers)) => {
                 let frame = ready!(boxed.as_mut().poll_frame(cx));
+                if let Some(Err(fault)) = &frame {
+                    observers.notify(Some(fault));
+                }
                 if !matches!(&frame, Some(Ok(frame)) if frame.is_data()) || boxed.is_end_stream() {
                     *body = Body::Empty;
                 }
@@ -91,6 +125,7 @@ impl http_body::Body for Body {
                 let frame = ready!(download.poll_frame(cx));
                 if let Some(Err(fault)) = &frame {
                     download.backend.failed(fault.kind);
+                    download.observers.notify(Some(fault));
                 }
                 if frame.as_ref().is_none_or(|frame| frame.is_err()) || download.is_over() {
                     *body = Body::Empty;
@@ -118,7 +153,7 @@ impl http_body::Body for Body {
     fn size_hint(&self) -> SizeHint {
         match self {
             Body::Empty | Body::Upgraded(_) => SizeHint::with_exact(0),
-            Body::Boxed(BoxedBody(boxed)) => boxed.size_hint(),
+            Body::Boxed(BoxedBody(boxed, _)) => boxed.size_hint(),
             Body::Full(bytes) => SizeHint::with_exact(bytes.len() as u64),
             Body::Streaming(download) => download.size_hint(),
             Body::Deflating(_) => SizeHint::new(),
@@ -142,6 +177,7 @@ pub struct Download {
     client_was_late: bool,
     persistent: bool,
     stall: IdleTimer,
+    observers: EndObservers,
 }
 
 /// The backend connection and its state just after the response head, from which the response body is built.
@@ -188,6 +224,7 @@ impl BodyBuilder {
             client_was_late: false,
             persistent: self.persistent,
             stall: IdleTimer::new(self.stall_after),
+            observers: EndObservers::default(),
         }))
     }
 }

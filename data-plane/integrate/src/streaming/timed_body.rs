@@ -20,22 +20,27 @@ pub(crate) struct TimedBody {
     deadline: Pin<Box<Sleep>>,
     /// The idle timer, or `None` if the wrapped body enforces its own idle timeout.
     idle: Option<IdleTimer>,
+    /// Whether the client has yet to ask for what follows the last frame.
+    waits_for_client: bool,
     counters: Rc<Counters>,
 }
 
 impl TimedBody {
     /// Applies the timeouts, unless the body is already complete.
     pub(crate) fn wrap(body: Body, deadline: Instant, idle: Option<Duration>, counters: &Rc<Counters>) -> Body {
-        if matches!(body, Body::Empty | Body::Full(_) | Body::Upgraded(_)) {
+        if body.is_complete() {
             return body;
         }
         let deadline = Box::pin(sleep_until(deadline));
-        Body::boxed(Self { body, deadline, idle: idle.map(IdleTimer::new), counters: Rc::clone(counters) })
+        let idle = idle.map(IdleTimer::new);
+        Body::boxed(Self { body, deadline, idle, waits_for_client: false, counters: Rc::clone(counters) })
     }
 
-    fn fail(&self, kind: FaultKind, detail: &'static str) -> Poll<Option<Result<Frame<Bytes>, Fault>>> {
+    fn fail(&mut self, kind: FaultKind, detail: &'static str) -> Poll<Option<Result<Frame<Bytes>, Fault>>> {
         self.counters.failed(kind);
-        Poll::Ready(Some(Err(Fault::new(kind, detail))))
+        let fault = Fault::new(kind, detail);
+        self.body.fail(&fault);
+        Poll::Ready(Some(Err(fault)))
     }
 }
 
@@ -47,9 +52,14 @@ impl http_body::Body for TimedBody {
         let this = self.get_mut();
         // Checked first, so that it also ends a source that always has data.
         if this.deadline.as_mut().poll(cx).is_ready() {
+            if this.waits_for_client {
+                // Otherwise a slow client could open the backend's breaker.
+                return this.fail(FaultKind::ClientStalled, "the client did not read the response stream in time");
+            }
             return this.fail(FaultKind::Timeout, "the response stream exceeded the integration timeout");
         }
         let frame = Pin::new(&mut this.body).poll_frame(cx);
+        this.waits_for_client = frame.is_ready();
         let Some(idle) = &mut this.idle else { return frame };
         if frame.is_ready() {
             idle.moved();

@@ -63,6 +63,8 @@ pub(crate) struct Exchange {
     /// The ID of the API key that authenticated the request.
     key_id: Option<KeyId>,
     status: Option<StatusCode>,
+    /// Whether the integration cut the response short or stalled it, after `status` was sent.
+    is_cut: bool,
     /// Response body bytes sent so far.
     sent: u64,
     /// Request body bytes. Set only for requests to HTTP APIs that have a body.
@@ -174,6 +176,7 @@ impl Exchange {
             method: None,
             key_id: None,
             status: None,
+            is_cut: false,
             sent: 0,
             received: None,
             integration_status: None,
@@ -363,6 +366,18 @@ impl Exchange {
     /// The response status, once the response has started.
     pub(crate) fn status(&self) -> Option<&StatusCode> {
         self.status.as_ref()
+    }
+
+    /// Records that the integration has failed within the response body. Returns the status by which the request now counts.
+    pub(crate) fn cut(&mut self) -> Option<StatusCode> {
+        self.is_cut = true;
+        self.outcome()
+    }
+
+    /// The status by which the request is counted and found. It differs from the status that was sent only for a cut response.
+    pub(crate) fn outcome(&self) -> Option<StatusCode> {
+        self.status
+            .map(|status| if self.is_cut && !status.is_server_error() { StatusCode::BAD_GATEWAY } else { status })
     }
 
     /// Counts a response body chunk as sent, and captures it if the execution log needs it.

@@ -121,7 +121,7 @@ impl StageState {
         Arc::clone(self.guards.borrow_mut().entry(address).or_insert_with(find))
     }
 
-    pub(crate) fn tally(&self) -> &StageCounters {
+    pub(crate) fn tally(&self) -> &Arc<StageCounters> {
         &self.tally
     }
 

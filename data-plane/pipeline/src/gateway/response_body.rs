@@ -4,13 +4,15 @@ use std::pin::Pin;
 use std::task::{Context, Poll};
 
 use bytes::Bytes;
+use http::{Request, header, request};
 use http_body::{Frame, SizeHint};
-use sluice_integrate::{Body, Fault};
+use sluice_integrate::{Body, Fault, FaultOrigin};
 use tracing::debug;
 
 use crate::context::upgrade::Upgrade;
 use crate::fault::integration::response_fault;
-use crate::reporting::completion::CompletionGuard;
+use crate::reporting::{completion::CompletionGuard, failed_request};
+use crate::telemetry::phase_name;
 
 /// A response body. Dropping it ends the request, which is then counted and logged.
 #[derive(Debug)]
@@ -19,11 +21,14 @@ pub struct ResponseBody {
     /// A guard that counts and logs the request when dropped. `None` for non-API responses, or after a WebSocket tunnel has taken the
     /// guard.
     completion: Option<CompletionGuard>,
+    /// The request, for the record of a failure within the body. `None` if the body cannot fail.
+    request: Option<Box<request::Parts>>,
 }
 
 impl ResponseBody {
-    pub(crate) fn new(body: Body, completion: CompletionGuard) -> Self {
-        Self { body, completion: Some(completion) }
+    pub(crate) fn new(body: Body, completion: CompletionGuard, request: &request::Parts) -> Self {
+        let request = (!body.is_complete()).then(|| retained_head(request, &body));
+        Self { body, completion: Some(completion), request }
     }
 
     /// Returns whether the body is relayed from a backend's HTTP/1 connection as it arrives.
@@ -52,7 +57,34 @@ impl ResponseBody {
 /// The body of a response that is not counted or logged as an API request.
 impl From<Bytes> for ResponseBody {
     fn from(bytes: Bytes) -> Self {
-        Self { body: if bytes.is_empty() { Body::Empty } else { Body::Full(bytes) }, completion: None }
+        Self { body: if bytes.is_empty() { Body::Empty } else { Body::Full(bytes) }, completion: None, request: None }
+    }
+}
+
+/// Copies what the record of a failure needs from a request.
+fn retained_head(request: &request::Parts, body: &Body) -> Box<request::Parts> {
+    let mut head = Box::new(Request::new(()).into_parts().0);
+    head.method = request.method.clone();
+    head.uri = request.uri.clone();
+    if let Body::Boxed(_) = body {
+        // A function's error may quote any header, and the record must not show credentials.
+        head.headers = request.headers.clone();
+    } else if let Some(host) = request.headers.get(header::HOST) {
+        head.headers.insert(header::HOST, host.clone());
+    }
+    head
+}
+
+/// Counts a response that its integration has cut short or stalled as a server error, and records the reason.
+#[cold]
+fn report_cut(CompletionGuard(exchange): &mut CompletionGuard, request: &request::Parts, fault: &Fault) {
+    // A server error has been recorded with its status.
+    let Some(sent) = exchange.status().copied().filter(|status| !status.is_server_error()) else { return };
+    let mut fault = response_fault(fault.clone());
+    fault.phase = phase_name::INTEGRATE;
+    fault.detail = format!("the response was cut short after its status {}: {}", sent.as_u16(), fault.detail).into();
+    if let Some(status) = exchange.cut() {
+        failed_request::report(request, exchange, status, Some(&fault));
     }
 }
 
@@ -68,10 +100,15 @@ impl http_body::Body for ResponseBody {
 
     fn poll_frame(mut self: Pin<&mut Self>, cx: &mut Context<'_>) -> Poll<Option<Result<Frame<Bytes>, Fault>>> {
         let frame = Pin::new(&mut self.body).poll_frame(cx);
-        let Some(completion) = &mut self.completion else { return frame };
+        let Self { completion: Some(completion), request, .. } = &mut *self else { return frame };
         match &frame {
             Poll::Ready(Some(Ok(frame))) => completion.0.passed(frame.data_ref().map_or(&[], |data| &data[..])),
-            Poll::Ready(Some(Err(fault))) => interrupted(completion, fault),
+            Poll::Ready(Some(Err(fault))) => {
+                interrupted(completion, fault);
+                if let Some(request) = request.take().filter(|_| fault.origin() == FaultOrigin::Integration) {
+                    report_cut(completion, &request, fault);
+                }
+            }
             Poll::Ready(None) | Poll::Pending => {}
         }
         frame

@@ -97,6 +97,15 @@ impl WatchedSocket {
     }
 }
 
+impl Drop for WatchedSocket {
+    fn drop(&mut self) {
+        if self.watch.needs_reset() {
+            // This fails only for a connection that has already been reset.
+            let _ = self.socket.set_zero_linger();
+        }
+    }
+}
+
 impl AsyncRead for WatchedSocket {
     fn poll_read(mut self: Pin<&mut Self>, cx: &mut Context<'_>, buf: &mut ReadBuf<'_>) -> Poll<io::Result<()>> {
         if ready!(self.poll_some(cx, buf))? > 0 {
@@ -143,6 +152,9 @@ impl AsyncWrite for WatchedSocket {
     /// Performs a lingering close. Closing with unread data would reset the connection, and the client could lose the response (RFC 9112,
     /// section 9.6).
     fn poll_shutdown(mut self: Pin<&mut Self>, cx: &mut Context<'_>) -> Poll<io::Result<()>> {
+        if self.watch.needs_reset() {
+            return Poll::Ready(Ok(()));
+        }
         if self.end == End::Open {
             ready!(Pin::new(&mut self.socket).poll_shutdown(cx))?;
             self.end = End::Over;

@@ -84,7 +84,12 @@ impl<B: Body<Data = Bytes> + Unpin> Body for TruncatedBody<B> {
         }
         match Pin::new(&mut this.body).poll_frame(cx) {
             Poll::Ready(Some(Err(error))) => this.begin(error, cx),
-            frame => frame,
+            frame => {
+                if matches!(frame, Poll::Ready(None)) || this.body.is_end_stream() {
+                    this.watch.set_needs_reset(false);
+                }
+                frame
+            }
         }
     }
 

@@ -99,6 +99,8 @@ pub(crate) struct Watchdog {
     multiplexed: Cell<bool>,
     /// Whether part of a request head or body may still be unread.
     unread: Cell<bool>,
+    /// Whether closing the connection now would make an incomplete response look complete.
+    needs_reset: Cell<bool>,
     /// When the lingering close began, in seconds on `clock`.
     lingering: Cell<Option<u32>>,
     /// Counts client activity that produces no response, such as stream resets.
@@ -121,6 +123,7 @@ impl Watchdog {
             trickle: Cell::new(0),
             multiplexed: Cell::new(false),
             unread: Cell::new(false),
+            needs_reset: Cell::new(false),
             lingering: Cell::new(None),
             flood_guard: FloodGuard::default(),
             rest: Cell::default(),
@@ -228,6 +231,16 @@ impl Watchdog {
     /// false for HTTP/2.
     pub(crate) fn is_unread(&self) -> bool {
         self.unread.get() && !self.multiplexed.get()
+    }
+
+    /// Records whether a response is in progress that only the end of the connection delimits.
+    pub(crate) fn set_needs_reset(&self, needs_reset: bool) {
+        self.needs_reset.set(needs_reset);
+    }
+
+    /// Returns whether the connection must be reset instead of closed, so that the client notices that its response is incomplete.
+    pub(crate) fn needs_reset(&self) -> bool {
+        self.needs_reset.get()
     }
 
     /// Records the start of a lingering close, or further client data during one.

@@ -45,7 +45,7 @@ impl Exchange {
         let request_id = self.id.uuid().as_u128();
         LineOrigin {
             request_id,
-            status: self.status,
+            status: self.outcome(),
             stage: stage_state.name(),
             owner: &stage_state.owner_id,
             stage_indexes: &stage_state.in_lines,

@@ -34,9 +34,9 @@ impl Exchange {
     /// Updates the request counters and emits a metrics record for a finished request.
     #[inline]
     pub(crate) fn count(&self, ended: Instant) {
-        let tally = self.stage_state.as_ref().map_or(&*self.core.tally.unrouted, |stage_state| stage_state.tally());
+        let tally = self.stage_state.as_ref().map_or(&self.core.tally.unrouted, |stage_state| stage_state.tally());
         let latency = ended.saturating_duration_since(self.started);
-        tally.end(self.status.map_or(Ending::HungUp, Ending::Answered), latency);
+        tally.end(self.outcome().map_or(Ending::HungUp, Ending::Answered), latency);
         if let Some(time) = self.integrated {
             tally.integrated(time);
         }
@@ -63,7 +63,8 @@ impl Exchange {
     }
 
     fn event(&self, latency: Duration) -> Event {
-        let Self { status, throttled, looked_up, key_id, integrated: integration_latency, .. } = *self;
+        let status = self.outcome();
+        let Self { throttled, looked_up, key_id, integrated: integration_latency, .. } = *self;
         let is_canary = self.variant == Variant::Canary;
         Event { series: 0, is_canary, status, throttled, looked_up, key_id, latency, integration_latency }
     }

@@ -7,7 +7,7 @@ use http::StatusCode;
 use super::Exchange;
 use crate::context::snapshot::GuardLookup;
 use crate::limits::protection::{BackendGuard, in_flight::InFlightPermit};
-use crate::telemetry::counters::ProtectionEvent;
+use crate::telemetry::counters::{ProtectionEvent, StageCounters};
 use crate::telemetry::phase_name;
 use crate::telemetry::step_recorder::Explanation;
 
@@ -38,6 +38,11 @@ impl Exchange {
         if let Some(stage_state) = &self.stage_state {
             stage_state.tally().count_protection(event);
         }
+    }
+
+    /// Returns this core's counters for the request's stage, for an event that may come after the request.
+    pub(crate) fn stage_counters(&self) -> Option<Arc<StageCounters>> {
+        self.stage_state.as_ref().map(|stage_state| Arc::clone(stage_state.tally()))
     }
 
     /// Records what backend protection did about a failure, for the Errors view and the execution log.

@@ -54,6 +54,23 @@ impl SharedBreaker {
         state.breaker.open_for(Instant::now())
     }
 
+    /// Records the successful end of a response.
+    pub(crate) fn record_success(&self) {
+        let mut state = lock(&self.0);
+        // A request from before the breaker opened does not show that the backend has recovered.
+        if state.breaker.is_closed() {
+            state.breaker.record_success();
+        }
+    }
+
+    /// Records a failure. Returns whether it opened the breaker.
+    pub(crate) fn record_failure(&self, policy: &BreakerPolicy, attempt: BreakerAttempt) -> bool {
+        let now = Instant::now();
+        let mut state = lock(&self.0);
+        state.last_failure = Some(now);
+        state.breaker.record_failure(policy, attempt, now)
+    }
+
     /// Admits a request, or returns the time until the next probe.
     pub(crate) fn admit<'a>(&'a self, policy: &'a BreakerPolicy) -> Result<BreakerPermit<'a>, Duration> {
         let (mut state, now) = (lock(&self.0), Instant::now());
@@ -70,20 +87,15 @@ impl BreakerPermit<'_> {
         lock(&self.breaker.0).breaker.is_closed()
     }
 
-    /// Records a success. Returns whether it closed the breaker.
-    pub(crate) fn record_success(mut self) -> bool {
-        let is_probe = self.finish() == BreakerAttempt::Probe;
-        let mut state = lock(&self.breaker.0);
-        // A request from before the breaker opened does not show that the backend has recovered.
-        (is_probe || state.breaker.is_closed()) && state.breaker.record_success()
+    /// Records a good response head, whose body can still fail. Returns whether it closed the breaker, as only a probe does.
+    pub(crate) fn record_response(mut self) -> bool {
+        self.finish() == BreakerAttempt::Probe && lock(&self.breaker.0).breaker.close_on_probation()
     }
 
     /// Records a failure. Returns whether it opened the breaker.
     pub(crate) fn record_failure(mut self) -> bool {
         let attempt = self.finish();
-        let (mut state, now) = (lock(&self.breaker.0), Instant::now());
-        state.last_failure = Some(now);
-        state.breaker.record_failure(self.policy, attempt, now)
+        self.breaker.record_failure(self.policy, attempt)
     }
 
     /// Returns the request's role, and prevents `drop` from cancelling the probe.
@@ -112,7 +124,9 @@ mod tests {
         let admit = || breaker.admit(&POLICY).unwrap();
         let straggler = admit();
         assert_eq!([admit().record_failure(), admit().record_failure()], [false, true]);
-        assert!(!straggler.record_success() && breaker.admit(&POLICY).is_err());
+        assert!(!straggler.record_response());
+        breaker.record_success();
+        assert!(breaker.admit(&POLICY).is_err());
         let make_probe_due = || lock(&breaker.0).breaker.cancel_probe(Instant::now());
         make_probe_due();
         let cancelled = admit();
@@ -120,6 +134,12 @@ mod tests {
         drop(cancelled);
         assert!(!admit().record_failure() && breaker.open_for() > Some(POLICY.open_min));
         make_probe_due();
-        assert!(admit().record_success() && admit().is_closed());
+        assert!(admit().record_response() && admit().is_closed());
+        assert!(admit().record_failure(), "no response has ended since the breaker was open");
+        assert!(breaker.open_for() > Some(2 * POLICY.open_min));
+        make_probe_due();
+        assert!(admit().record_response());
+        breaker.record_success();
+        assert!(!admit().record_failure() && admit().is_closed());
     }
 }

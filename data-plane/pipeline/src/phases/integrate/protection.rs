@@ -3,6 +3,7 @@
 //! This runs after authorization and the cache lookup, so neither a rejected request nor a cache hit counts. The shared state is
 //! in `limits::protection`.
 
+mod breaker_report;
 mod outcome;
 mod retry;
 
@@ -11,16 +12,14 @@ use std::time::Duration;
 use sluice_compile::{InFlightLimit, Protection, Verb};
 use sluice_integrate::{BackendResponse, Body, RequestBody};
 use sluice_model::protocol::DISCONNECT;
-use tracing::{info, warn};
 
-use self::{outcome::Outcome, retry::RetryResult};
+use self::{breaker_report::BreakerReport, outcome::Outcome, retry::RetryResult};
 use super::{BackendRequest, Integrate, cache::CacheContext};
 use crate::{
     context::{exchange::Exchange, routed::Routed, snapshot::GuardLookup},
     fault::{ErrorDetails, Fault, FaultKind},
     limits::protection::{
         BackendGuard,
-        breaker::BreakerPermit,
         in_flight::{InFlightPermit, QueueError},
     },
     phases::map_request::Mapped,
@@ -64,10 +63,16 @@ pub(super) async fn call(
     // The breaker may have opened while the request waited.
     let admitted = protection.breaker.as_ref().map(|policy| guard.breaker.admit(policy)).transpose();
     let admitted = admitted.map_err(|remaining| breaker_open(remaining, exchange))?;
-    let RetryResult { result, outcome, note } =
+    let RetryResult { mut result, outcome, note } =
         retry::call(phase, request, body, (policy, &guard, admitted.as_ref()), exchange).await;
-    if let Some(admitted) = admitted {
-        record(admitted, outcome.is_failure(protection), request.mapped, exchange);
+    if let Some((permit, policy)) = admitted.zip(protection.breaker) {
+        let report = BreakerReport::new(&guard, policy, &request.mapped.routed, exchange);
+        match (outcome.is_failure(protection), &mut result) {
+            (Some(true), _) => report.record_failure(permit),
+            (Some(false), Ok(response)) => report.record_response(permit, &mut response.body),
+            // The result reveals nothing about the backend.
+            _ => {}
+        }
     }
     if result.as_ref().is_ok_and(|response| !matches!(response.body, Body::Empty | Body::Full(_))) {
         exchange.set_in_flight_permit(in_flight);
@@ -105,22 +110,6 @@ fn rejection(detail: &'static str, retry_after: Duration) -> Fault {
     let retry_after_s = Some(retry_after.as_secs() + u64::from(retry_after.subsec_nanos() > 0));
     Fault::new(FaultKind::BackendUnavailable, detail)
         .with_details(ErrorDetails { retry_after_s, ..ErrorDetails::default() })
-}
-
-/// Records a request's result in the breaker. `is_failure` is `None` if the result reveals nothing about the backend.
-fn record(admitted: BreakerPermit<'_>, is_failure: Option<bool>, mapped: &Mapped<'_>, exchange: &Exchange) {
-    let Routed { stage, variant, route, .. } = &*mapped.routed;
-    let (api_id, stage, deployment) = (&*stage.api_id, &*stage.name, &*variant.deployment_id);
-    let (resource, method) = (&*route.method.resource.path, route.method.metrics_method());
-    let Some(is_failure) = is_failure else { return };
-    if is_failure {
-        if admitted.record_failure() {
-            exchange.count_protection(ProtectionEvent::BreakerOpened);
-            warn!(api_id, stage, deployment, resource, method, "circuit breaker opened");
-        }
-    } else if admitted.record_success() {
-        info!(api_id, stage, deployment, resource, method, "circuit breaker closed");
-    }
 }
 
 /// Replaces a failure with an expired cache entry if there is one. Reports a failure that the client will not notice.
