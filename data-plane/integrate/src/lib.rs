@@ -9,7 +9,7 @@
 //! | Role | Modules |
 //! |---|---|
 //! | Entry points | `upstreams` (calls and retries), `mock`, `post` (for exporters) |
-//! | Target selection | `vpc_link` (load balancing and health probes), `breaker` |
+//! | Target selection | `vpc_link` (load balancing and health probes), `member` (ejection), `breaker` |
 //! | Protocols | `http1` (with the parsers `response` and `chunked`), `http2`, `streaming` (streamed responses and WebSocket tunnels) |
 //! | Messages | `call`, `body` (buffering and compression), `fields` (header rules), `query` |
 //! | Connections | `transport` (TCP and pooling), `tls`, `discovery` (DNS and AWS Cloud Map) |
@@ -36,6 +36,7 @@ mod fault;
 mod fields;
 mod http1;
 mod http2;
+mod member;
 mod mock;
 mod post;
 pub mod query;

@@ -3,7 +3,7 @@
 //! A call yields one response or one fault within the integration timeout. A connection is reused only after both the request and the
 //! response are complete. Dropping a call closes its connection. `retry` decides which requests are resent.
 //!
-//! Only VPC links are load balanced and health checked (`failover`).
+//! Only VPC links are load balanced and health checked (`failover`). The addresses of a host name share their ejection (`member`).
 
 mod failover;
 mod multiplexed;
@@ -47,7 +47,7 @@ use crate::tls::UpstreamTls;
 use crate::transport::dial::Dialer;
 use crate::transport::io::batch_sends;
 use crate::transport::pool::{Backend, Pool};
-use crate::upstreams::retry::{FailedAttempt, RetryDecision, verdict};
+use crate::upstreams::retry::{FailedAttempt, FailedTargetAttempt, RetryDecision, failover_decision, verdict};
 use crate::vpc_link::balancer::TargetCalls;
 use crate::vpc_link::cache::{Links, UnhealthyTargets};
 
@@ -294,14 +294,17 @@ impl Core {
             Box::pin(self.sign(signing, &mut head, &call.body, deadline)).await?;
         }
         let mut upload = Upload::new(head, call.body, LengthExpected::of(method));
-        let (backend, conn, mut head);
+        let (backend, conn, mut head, tracked);
         if let Some(link) = &proxy.link {
             // Boxed to keep the future small for calls without a VPC link.
             let exchanged = Box::pin(self.exchange_linked(link, (proxy, call.values), method, &mut upload, deadline));
-            (backend, conn, head) = exchanged.await?;
+            let target;
+            (backend, conn, head, target) = exchanged.await?;
+            tracked = Some(target);
         } else {
             backend = self.pool.backend(proxy, call.values, None)?;
             (conn, head) = self.exchange(&backend, method, &mut upload, Duration::MAX, deadline).await?;
+            tracked = conn.track_request();
         }
         let upload = (!upload.is_complete()).then(|| self.continue_after_early_response(upload, &mut head)).flatten();
         let body = BodyBuilder {
@@ -312,7 +315,11 @@ impl Core {
             upload,
             stall_after: self.settings.body_stall,
         };
-        Ok(BackendResponse { status: head.status, headers: head.headers, body: body.body()? })
+        let mut result = body.body().map(|body| BackendResponse { status: head.status, headers: head.headers, body });
+        if let Some(tracked) = tracked {
+            tracked.record(&mut result);
+        }
+        result
     }
 
     /// Adds AWS SigV4 headers to a serialized request head.
@@ -352,24 +359,52 @@ impl Core {
     ) -> Result<(Box<Conn>, Head), Fault> {
         let other = if upload.is_upgrade { RequestKind::Upgrade } else { RequestKind::Other };
         let kind = if *method == Method::HEAD { RequestKind::Head } else { other };
-        let head_bytes_max = self.settings.response_head_bytes_max.min(usize::from(u16::MAX));
         batch_sends().await;
         if let Some(mut conn) = backend.take() {
-            match conn.exchange(upload, kind, head_bytes_max, deadline).await.ok_or_else(|| out_of_time(upload))? {
-                Ok(head) => return Ok((conn, head)),
-                Err(failed) => {
+            match conn.exchange(upload, kind, self.head_bytes_max(), deadline).await {
+                Some(Ok(head)) => return Ok((conn, head)),
+                result => {
+                    let failed = record_failure(&conn, result.and_then(Result::err), upload);
                     give_up_or_rewind(method, upload, failed, conn.reused)?;
                     add(&self.counters.retried, 1);
                 }
             }
         }
         // Boxed because connecting is rare and would dominate the size of this future.
-        let dialed = Box::pin(timeout_at(deadline, self.dialer.dial(backend, within))).await;
-        let mut conn = Box::new(dialed.map_err(|_| out_of_time(upload))??);
-        match conn.exchange(upload, kind, head_bytes_max, deadline).await.ok_or_else(|| out_of_time(upload))? {
-            Ok(head) => Ok((conn, head)),
-            Err(failed) => Err(Fault { retry: retry(upload), ..failed.fault }),
+        Box::pin(self.connect_and_exchange(backend, (method, kind), upload, within, deadline)).await
+    }
+
+    /// Sends a request on a new connection. If that fails and a retry is harmless, tries one other address of the host name.
+    async fn connect_and_exchange(
+        &self,
+        backend: &Backend,
+        (method, kind): (&Method, RequestKind),
+        upload: &mut Upload,
+        within: Duration,
+        deadline: Instant,
+    ) -> Result<(Box<Conn>, Head), Fault> {
+        let mut avoided = None;
+        loop {
+            let dialed = timeout_at(deadline, self.dialer.dial(backend, within, avoided)).await;
+            let mut conn = Box::new(dialed.map_err(|_| out_of_time(upload))??);
+            let failed = match conn.exchange(upload, kind, self.head_bytes_max(), deadline).await {
+                Some(Ok(head)) => return Ok((conn, head)),
+                result => record_failure(&conn, result.and_then(Result::err), upload),
+            };
+            let seen_by = upload.departures() as usize;
+            let failure = FailedTargetAttempt { kind: failed.fault.kind, seen_by, replayable: upload.is_replayable() };
+            let may_retry = avoided.is_none() && failover_decision(method, failure) == RetryDecision::SendAgain;
+            let Some(member) = conn.member.as_ref().filter(|_| may_retry) else {
+                return Err(Fault { retry: retry(upload), ..failed.fault });
+            };
+            avoided = Some(member.address);
+            upload.rewind();
+            add(&self.counters.retried, 1);
         }
+    }
+
+    fn head_bytes_max(&self) -> usize {
+        self.settings.response_head_bytes_max.min(usize::from(u16::MAX))
     }
 
     /// Decides whether to finish sending a request after the backend has already responded. If so, returns the remaining upload.
@@ -385,6 +420,16 @@ impl Core {
         }
         remainder
     }
+}
+
+/// Records a failed exchange in the health of its address, and returns the error. `None` stands for a timeout.
+fn record_failure(conn: &Conn, error: Option<ExchangeError>, upload: &Upload) -> ExchangeError {
+    let error = error.unwrap_or_else(|| ExchangeError { fault: out_of_time(upload), received: 0 });
+    let closed_while_idle = conn.reused && error.received == 0 && error.fault.kind == FaultKind::Reset;
+    if !closed_while_idle && let Some(tracked) = conn.track_request() {
+        tracked.record_fault(&error.fault);
+    }
+    error
 }
 
 fn give_up_or_rewind(method: &Method, upload: &mut Upload, failed: ExchangeError, reused: bool) -> Result<(), Fault> {

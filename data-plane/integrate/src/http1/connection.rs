@@ -20,6 +20,7 @@ use crate::counters::{Counters, add, less};
 use crate::discovery::resolve::ResolvedAddress;
 use crate::fault::{Fault, FaultKind};
 use crate::http1::upload::{Upload, UploadError};
+use crate::member::{InFlightRequest, Member};
 use crate::response::{Head, HeadReader, RequestKind};
 use crate::tls::explain_alert;
 use crate::transport::connection_share::ConnectionPermit;
@@ -54,6 +55,8 @@ pub(crate) struct Conn {
     pub(crate) expires: Option<Instant>,
     /// The remote address with its DNS cache entry, or `None` if it was not resolved from the backend's host name.
     peer: Option<ResolvedAddress>,
+    /// The health of the remote address, if the backend's host name has other addresses.
+    pub(crate) member: Option<Rc<Member>>,
     /// The response timeout timer. It is reused across requests, because resetting a timer is much cheaper than creating one.
     timer: Option<Pin<Box<Sleep>>>,
     _open: OpenConnectionGuard,
@@ -68,7 +71,12 @@ pub(crate) struct ExchangeError {
 }
 
 impl Conn {
-    pub(crate) fn new(io: Io, peer: Option<ResolvedAddress>, open: OpenConnectionGuard) -> Self {
+    pub(crate) fn new(
+        io: Io,
+        peer: Option<ResolvedAddress>,
+        member: Option<Rc<Member>>,
+        open: OpenConnectionGuard,
+    ) -> Self {
         Self {
             io,
             buffer: BytesMut::new(),
@@ -76,6 +84,7 @@ impl Conn {
             reused: false,
             expires: None,
             peer,
+            member,
             timer: None,
             _open: open,
         }
@@ -86,10 +95,16 @@ impl Conn {
         self.peer.take()
     }
 
+    /// Returns a guard that records a request's result in the health of the remote address, if that is tracked.
+    pub(crate) fn track_request(&self) -> Option<InFlightRequest> {
+        self.member.clone().map(|member| InFlightRequest::new(member, Instant::now()))
+    }
+
     /// Whether an idle connection can carry another request.
     pub(crate) fn is_reusable(&mut self, now: Instant) -> bool {
         self.expires.is_none_or(|expires| now <= expires)
             && self.peer.as_ref().is_none_or(ResolvedAddress::is_current)
+            && self.member.as_ref().is_none_or(|member| !member.is_ejected())
             && self.io.is_quiet()
     }
 

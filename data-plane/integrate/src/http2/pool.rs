@@ -18,6 +18,7 @@ use super::bodies::UploadBody;
 use crate::discovery::resolve::ResolvedAddress;
 use crate::fault::{Fault, FaultKind};
 use crate::http1::connection::Conn;
+use crate::member::{InFlightRequest, Member};
 use crate::settings::UpstreamSettings;
 use crate::tls::explain_alert;
 use crate::transport::pool::Backend;
@@ -42,6 +43,7 @@ struct Connection {
     backend: Rc<Backend>,
     sender: SendRequest<UploadBody>,
     address: Option<ResolvedAddress>,
+    member: Option<Rc<Member>>,
     streams: Cell<usize>,
     /// A weak reference to hyper's connection, used to read the backend's limit on concurrent streams.
     driver: Weak<RefCell<Driver>>,
@@ -69,6 +71,7 @@ impl Http2Pool {
         settings: &UpstreamSettings,
     ) -> Result<Lease, Fault> {
         let address = conn.take_address();
+        let member = conn.member.take();
         let mut builder = Builder::new(LocalExecutor);
         builder
             .initial_stream_window_size(STREAM_WINDOW_BYTES)
@@ -86,7 +89,8 @@ impl Http2Pool {
         tokio::task::spawn_local(poll_fn(move |cx| Pin::new(&mut *running.borrow_mut()).poll(cx).map(drop)));
         let key = Rc::as_ptr(&backend);
         let (streams, last_used, is_retired) = (Cell::new(0), Cell::new(Instant::now()), Cell::new(false));
-        let connection = Rc::new(Connection { backend, sender, address, streams, driver, last_used, is_retired });
+        let connection =
+            Rc::new(Connection { backend, sender, address, member, streams, driver, last_used, is_retired });
         self.0.borrow_mut().entry(key).or_default().push(Rc::clone(&connection));
         Ok(Lease::new(connection))
     }
@@ -113,6 +117,7 @@ impl Connection {
         !self.is_retired.get()
             && !self.sender.is_closed()
             && self.address.as_ref().is_none_or(ResolvedAddress::is_current)
+            && self.member.as_ref().is_none_or(|member| !member.is_ejected())
     }
 }
 
@@ -128,6 +133,11 @@ impl Lease {
 
     pub(crate) fn backend(&self) -> &Backend {
         &self.0.backend
+    }
+
+    /// Returns a guard that records a request's result in the health of the remote address, if that is tracked.
+    pub(crate) fn track_request(&self) -> Option<InFlightRequest> {
+        self.0.member.clone().map(|member| InFlightRequest::new(member, Instant::now()))
     }
 
     /// Stops further requests from using the connection.

@@ -17,14 +17,19 @@ use crate::counters::{Counters, add};
 use crate::discovery::resolve::{self, Lookup, Resolution, ResolvedAddress, Resolver};
 use crate::fault::{Fault, FaultKind};
 use crate::http1::connection::{Conn, OpenConnectionGuard};
+use crate::member::Member;
 use crate::settings::UpstreamSettings;
 use crate::tls::{self, UpstreamTls};
+use crate::transport::address_pool::{SuspectedAttempts, connect_first};
 use crate::transport::connection_share::ConnectionShares;
 use crate::transport::io::Io;
 use crate::transport::pool::{Backend, TransportSecurity};
 
-/// Minimum connect timeout for one address when others remain to be tried.
-const ATTEMPT_MIN: Duration = Duration::from_millis(250);
+/// The most addresses of a host with which a TLS handshake is tried for one connection.
+const HANDSHAKES_MAX: usize = 2;
+
+/// An open stream, with its address. The member is `None` if the backend has no other address.
+type Connected = (Io, SocketAddr, Option<Rc<Member>>);
 
 /// Opens backend connections for one CPU core.
 #[derive(Debug)]
@@ -53,27 +58,38 @@ impl Dialer {
     }
 
     /// Connects to `backend`. The timeout is the shorter of `within` and the configured connect timeout. Dropping the future aborts the
-    /// attempt.
-    pub(crate) async fn dial(&self, backend: &Backend, within: Duration) -> Result<Conn, Fault> {
-        self.connect(backend, within, None).await
+    /// attempt. If the backend has several addresses, `avoided` is not used.
+    pub(crate) async fn dial(
+        &self,
+        backend: &Backend,
+        within: Duration,
+        avoided: Option<SocketAddr>,
+    ) -> Result<Conn, Fault> {
+        self.connect(backend, within, None, avoided).await
     }
 
     /// Opens a connection to `backend` for HTTP/2, with the timeout `within`. A TLS backend must negotiate `h2` through ALPN.
     pub(crate) async fn dial_http2(&self, backend: &Backend, within: Duration) -> Result<Conn, Fault> {
-        self.connect(backend, within, Some("h2")).await
+        self.connect(backend, within, Some("h2"), None).await
     }
 
-    async fn connect(&self, backend: &Backend, within: Duration, alpn: Option<&str>) -> Result<Conn, Fault> {
+    async fn connect(
+        &self,
+        backend: &Backend,
+        within: Duration,
+        alpn: Option<&str>,
+        avoided: Option<SocketAddr>,
+    ) -> Result<Conn, Fault> {
         let within = within.min(self.within);
         let Some(permit) = self.shares.take(backend) else {
             let detail = "the limit on backend connections has been reached, or the share of this backend or team";
             return Err(Fault::before_sending(FaultKind::Exhausted, detail));
         };
         let open = OpenConnectionGuard::new(&self.counters, permit);
-        match self.open(backend, within, alpn).await {
-            Ok((io, peer)) => {
+        match self.open(backend, within, alpn, avoided).await {
+            Ok((io, peer, member)) => {
                 add(&self.counters.opened, 1);
-                Ok(Conn::new(io, peer, open))
+                Ok(Conn::new(io, peer, member, open))
             }
             Err(fault) => {
                 add(&self.counters.connect_failures, 1);
@@ -87,7 +103,8 @@ impl Dialer {
         backend: &Backend,
         within: Duration,
         alpn: Option<&str>,
-    ) -> Result<(Io, Option<ResolvedAddress>), Fault> {
+        avoided: Option<SocketAddr>,
+    ) -> Result<(Io, Option<ResolvedAddress>, Option<Rc<Member>>), Fault> {
         let deadline = Instant::now() + within;
         let resolution = match backend.at {
             Some(address) => Resolution::fixed(address),
@@ -104,18 +121,54 @@ impl Dialer {
             // This kind of fault does not eject the target of a VPC link, which other teams may use.
             let addresses =
                 addresses.map_err(|error| Fault::before_sending(FaultKind::BadTarget, error.to_string()))?;
-            let (tcp, address) = connect_any(&addresses, deadline).await?;
-            Ok::<_, Fault>((self.handshake(backend, tcp, alpn).await?, address))
+            if let [address] = addresses[..] {
+                let tcp = TcpStream::connect(address).await;
+                let tcp =
+                    tcp.map_err(|error| Fault::before_sending(FaultKind::Connect, format!("{address}: {error}")))?;
+                return Ok((self.handshake(backend, tcp, alpn).await?, address, None));
+            }
+            let mut candidates = backend.addresses.candidates(&backend.host, &addresses);
+            candidates.retain(|member| Some(member.address) != avoided);
+            self.open_any(backend, &candidates, alpn).await
         };
-        let (io, address) = timeout_at(deadline, connect).await.map_err(|_| {
+        let (io, address, member) = timeout_at(deadline, connect).await.map_err(|_| {
             let detail = format!("connecting to {}:{} timed out after {within:?}", backend.host, backend.port);
             Fault::before_sending(FaultKind::Connect, detail)
         })??;
-        Ok((io, resolution.track(address)))
+        Ok((io, resolution.track(address), member))
+    }
+
+    /// Opens a stream to the first of `candidates` that works.
+    async fn open_any(
+        &self,
+        backend: &Backend,
+        mut candidates: &[Rc<Member>],
+        alpn: Option<&str>,
+    ) -> Result<Connected, Fault> {
+        let mut handshakes = 0;
+        loop {
+            let connected = connect_first(candidates).await;
+            let (tcp, index) =
+                connected.map_err(|error| Fault::before_sending(FaultKind::Connect, error.to_string()))?;
+            let member = &candidates[index];
+            let suspected = SuspectedAttempts::new(member);
+            candidates = &candidates[index + 1..];
+            handshakes += 1;
+            match self.handshake(backend, tcp, alpn).await {
+                Ok(io) => {
+                    suspected.clear();
+                    return Ok((io, member.address, Some(Rc::clone(member))));
+                }
+                Err(fault) if candidates.is_empty() || handshakes == HANDSHAKES_MAX => return Err(fault),
+                Err(_) => {}
+            }
+        }
     }
 
     /// Performs the TLS handshake for an HTTPS backend. If `alpn` is given, the backend must negotiate that protocol.
     async fn handshake(&self, backend: &Backend, tcp: TcpStream, alpn: Option<&str>) -> Result<Io, Fault> {
+        // Nagle's algorithm would delay small requests. The call fails only on a dead socket.
+        let _ = tcp.set_nodelay(true);
         let config = match backend.speaks {
             TransportSecurity::Http => return Ok(Io::Plain(tcp)),
             TransportSecurity::Https(TlsPolicy::Verify) => &self.tls.verified,
@@ -144,24 +197,4 @@ impl Dialer {
         }
         Ok(Io::Tls(Box::new(tls)))
     }
-}
-
-/// Tries the addresses in order, dividing the remaining time among them.
-async fn connect_any(addresses: &[SocketAddr], give_up: Instant) -> Result<(TcpStream, SocketAddr), Fault> {
-    let mut failed = String::from("no address");
-    for (at, address) in addresses.iter().enumerate() {
-        let now = Instant::now();
-        let waiting = u32::try_from(addresses.len() - at).unwrap_or(u32::MAX);
-        let share = (give_up.saturating_duration_since(now) / waiting).max(ATTEMPT_MIN);
-        match timeout_at(now + share, TcpStream::connect(address)).await {
-            Ok(Ok(tcp)) => {
-                // Nagle's algorithm would delay small requests. The call fails only on a dead socket.
-                let _ = tcp.set_nodelay(true);
-                return Ok((tcp, *address));
-            }
-            Ok(Err(error)) => failed = format!("{address}: {error}"),
-            Err(_) => failed = format!("{address}: connection timed out after {share:?}"),
-        }
-    }
-    Err(Fault::before_sending(FaultKind::Connect, failed))
 }

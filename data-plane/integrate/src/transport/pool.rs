@@ -1,7 +1,7 @@
 //! A per-core pool of idle backend connections, without locks or atomics.
 //!
 //! The pool is LIFO, so that surplus connections expire. It never returns a connection that closed or received data while idle, or whose
-//! address was removed from DNS. Pool size and idle time are limited.
+//! address was removed from DNS or ejected. Pool size and idle time are limited.
 
 use std::cell::RefCell;
 use std::net::SocketAddr;
@@ -19,6 +19,7 @@ use crate::counters::{Counters, add, less};
 use crate::fault::{Fault, FaultKind};
 use crate::http1::connection::Conn;
 use crate::settings::UpstreamSettings;
+use crate::transport::address_pool::AddressPool;
 
 /// Maximum number of pooled backends. Others are called without pooling until a sweep frees an entry.
 const BACKENDS_MAX: usize = 4_096;
@@ -46,6 +47,7 @@ pub(crate) struct Backend {
     pub(crate) certificate: Option<Arc<CompiledCertificate>>,
     /// The limits that were checked when connecting. Requests with different limits never share a connection.
     pub(crate) network: Option<Arc<NetworkPolicy>>,
+    pub(crate) addresses: AddressPool,
     #[expect(clippy::vec_box, reason = "every request moves a connection several times")]
     idle: RefCell<Vec<Box<Conn>>>,
     shared: Rc<Shared>,
@@ -122,7 +124,7 @@ impl Pool {
         self.backends.borrow_mut().retain(|_, known| {
             known.retain(|backend| {
                 backend.sweep(now);
-                Rc::strong_count(backend) > 1 || !backend.idle.borrow().is_empty()
+                Rc::strong_count(backend) > 1 || !backend.idle.borrow().is_empty() || backend.addresses.is_in_use(now)
             });
             !known.is_empty()
         });
@@ -155,6 +157,7 @@ impl Backend {
             server_name,
             certificate,
             network,
+            addresses: AddressPool::default(),
             idle: RefCell::default(),
             shared,
         })

@@ -14,6 +14,7 @@ use crate::counters::add;
 use crate::fault::{Fault, FaultKind, FaultOrigin};
 use crate::http1::connection::Conn;
 use crate::http1::upload::Upload;
+use crate::member::InFlightRequest;
 use crate::response::Head;
 use crate::transport::pool::Backend;
 use crate::upstreams::retry::{FailedTargetAttempt, RetryDecision, failover_decision};
@@ -24,7 +25,8 @@ pub(super) const TRIED_MAX: usize = 5;
 pub(super) const FAILOVER_CONNECT_TIMEOUT: Duration = Duration::from_secs(2);
 
 impl Core {
-    /// Sends a request to a backend of `link`, with failover. The `Host` header comes from the integration URI.
+    /// Sends a request to a backend of `link`, with failover. The `Host` header comes from the integration URI. The caller must record
+    /// the response with the returned guard.
     pub(super) async fn exchange_linked(
         &self,
         link: &Arc<CompiledVpcLink>,
@@ -32,7 +34,7 @@ impl Core {
         method: &Method,
         upload: &mut Upload,
         deadline: Instant,
-    ) -> Result<(Rc<Backend>, Box<Conn>, Head), Fault> {
+    ) -> Result<(Rc<Backend>, Box<Conn>, Head, InFlightRequest), Fault> {
         let resolved = timeout_at(deadline, self.links.link(link, &self.dialer.names)).await;
         let slow =
             |_| Err(Fault::before_sending(FaultKind::Resolve, "timed out resolving the targets of the VPC link"));
@@ -46,14 +48,7 @@ impl Core {
             let within = if is_last { Duration::MAX } else { FAILOVER_CONNECT_TIMEOUT };
             let departures = upload.departures();
             let fault = match self.exchange(&backend, method, upload, within, deadline).await {
-                Ok((conn, head)) => {
-                    if head.status.is_server_error() {
-                        owed.record_server_error();
-                    } else {
-                        owed.answered();
-                    }
-                    return Ok((backend, conn, head));
-                }
+                Ok((conn, head)) => return Ok((backend, conn, head, owed)),
                 Err(fault) => fault,
             };
             if fault.origin() != FaultOrigin::Integration {

@@ -70,23 +70,17 @@ impl Core {
         while let Some(target) = link.next(&tried, Instant::now()) {
             let is_last = tried.len() + 1 >= link.len().min(TRIED_MAX);
             let connect_timeout = if is_last { Duration::MAX } else { FAILOVER_CONNECT_TIMEOUT };
-            last_fault = match self.send_http2(&request, Some(target.member.address), connect_timeout).await {
-                Ok(response) => {
-                    if response.status.is_server_error() {
-                        target.record_server_error();
-                    } else {
-                        target.answered();
-                    }
-                    return Ok(response);
-                }
-                Err(fault) if fault.origin() != FaultOrigin::Integration => return Err(fault),
-                Err(fault) => fault,
+            let address = target.member.address;
+            let mut result = self.send_http2(&request, Some(address), connect_timeout).await;
+            target.record(&mut result);
+            last_fault = match result {
+                Err(fault) if fault.origin() == FaultOrigin::Integration => fault,
+                result => return result,
             };
-            target.failed(Instant::now());
             if is_last || last_fault.retry == Retry::Unsafe || last_fault.kind == FaultKind::Timeout {
                 break;
             }
-            tried.push(target.member.address);
+            tried.push(address);
             add(&self.counters.retried, 1);
         }
         Err(last_fault)
@@ -115,9 +109,15 @@ impl Core {
                 })??;
                 self.http2.add(Rc::clone(&backend), conn, &self.settings).await?
             };
+            let tracked = lease.track_request();
             match self.send_on(lease, request).await {
                 Err(fault) if fault.retry == Retry::Safe && attempt < ATTEMPTS_MAX => add(&self.counters.retried, 1),
-                result => return result,
+                mut result => {
+                    if let Some(tracked) = tracked {
+                        tracked.record(&mut result);
+                    }
+                    return result;
+                }
             }
             attempt += 1;
         }

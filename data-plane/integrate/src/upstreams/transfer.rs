@@ -75,24 +75,31 @@ impl Core {
         let deadline = Instant::from_std(call.began) + proxy.timeout;
         let mut upload = Upload::new(head, call.body, LengthExpected::of(method));
         upload.is_upgrade = true;
-        let (backend, conn, mut head) = if let Some(link) = &proxy.link {
-            self.exchange_linked(link, (proxy, call.values), method, &mut upload, deadline).await?
+        let (backend, conn, mut head, tracked) = if let Some(link) = &proxy.link {
+            let (backend, conn, head, target) =
+                self.exchange_linked(link, (proxy, call.values), method, &mut upload, deadline).await?;
+            (backend, conn, head, Some(target))
         } else {
             let backend = self.pool.backend(proxy, call.values, None)?;
             let (conn, head) = self.exchange(&backend, method, &mut upload, Duration::MAX, deadline).await?;
-            (backend, conn, head)
+            let tracked = conn.track_request();
+            (backend, conn, head, tracked)
         };
         let idle_timeout = self.settings.body_stall;
         let body = if head.status == StatusCode::SWITCHING_PROTOCOLS {
             head.headers.remove(REMAPPED_CONNECTION);
             head.headers.insert(header::CONNECTION, HeaderValue::from_static("Upgrade"));
             head.headers.insert(header::UPGRADE, HeaderValue::from_static("websocket"));
-            Body::Upgraded(Box::new(Tunnel { backend: *conn, idle_timeout }))
+            Ok(Body::Upgraded(Box::new(Tunnel { backend: *conn, idle_timeout })))
         } else {
             // Servers often stop serving HTTP on a connection whose handshake they rejected.
             let framing = head.framing;
-            BodyBuilder { conn, backend, framing, persistent: false, upload: None, stall_after: idle_timeout }.body()?
+            BodyBuilder { conn, backend, framing, persistent: false, upload: None, stall_after: idle_timeout }.body()
         };
-        Ok(BackendResponse { status: head.status, headers: head.headers, body })
+        let mut result = body.map(|body| BackendResponse { status: head.status, headers: head.headers, body });
+        if let Some(tracked) = tracked {
+            tracked.record(&mut result);
+        }
+        result
     }
 }

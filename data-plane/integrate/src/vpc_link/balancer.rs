@@ -3,35 +3,21 @@
 //! The balancer picks the backend with the fewest requests in flight and breaks ties by round robin, so a slow backend gets less traffic.
 //! It honours SRV priorities and weights (RFC 2782).
 //!
-//! A backend that fails several consecutive requests is ejected for one second. One trial request then either restores it or doubles the
-//! ejection time, up to a limit. Backends that fail the link's health check (`sluice-health`) are skipped too. If no backend remains, the
-//! balancer fails open.
+//! Ejected backends (`member`) are skipped, and so are those that fail the link's health check (`sluice-health`). If no backend remains,
+//! the balancer fails open.
 //!
 //! A backend's state survives changes to the link and to DNS. It is not shared between cores.
 
-use std::cell::{Cell, RefCell};
+use std::cell::Cell;
 use std::collections::BTreeSet;
 use std::net::SocketAddr;
 use std::rc::Rc;
 use std::sync::Arc;
-use std::time::Duration;
 
-use sluice_compile::{BreakerPolicy, CompiledVpcLink};
+use sluice_compile::CompiledVpcLink;
 use tokio::time::Instant;
-use tracing::{info, warn};
 
-use crate::breaker::{BreakerAttempt, CircuitBreaker};
-use crate::counters::add;
-
-/// The `tracing` target. It is independent of the module path, because operators use it in log filters.
-const LOG_TARGET: &str = "sluice_integrate::link";
-
-/// Consecutive failures after which a backend is ejected. One failure may be chance; nginx's default is 1 and Envoy's is 5.
-const FAILURES_MAX: u32 = 3;
-/// The initial and maximum ejection times of a failing backend.
-const EJECTION_MIN: Duration = Duration::from_secs(1);
-const EJECTION_MAX: Duration = Duration::from_secs(30);
-const EJECTION: BreakerPolicy = BreakerPolicy::new(FAILURES_MAX, EJECTION_MIN, EJECTION_MAX);
+use crate::member::{InFlightRequest, Member, PoolKind};
 
 /// The amount that one request adds to the round-robin counter of a backend with average weight.
 pub(crate) const COST: u64 = 1 << 16;
@@ -58,25 +44,6 @@ pub(crate) struct Link {
     given: Cell<u64>,
 }
 
-/// The load and failure state of one VPC link backend.
-#[derive(Debug)]
-pub(crate) struct Member {
-    pub(crate) address: SocketAddr,
-    /// The ID of the backend's VPC link.
-    link: Arc<str>,
-    /// The number of requests in flight.
-    owed: Cell<u32>,
-    /// The accumulated cost of the requests sent to this backend. Round robin picks the lowest.
-    given: Cell<u64>,
-    /// The backend is ejected while this is open.
-    breaker: RefCell<CircuitBreaker>,
-    /// Whether the backend is failing its link's health check.
-    is_unhealthy: Cell<bool>,
-    /// Requests sent since the last `take_calls`.
-    calls: Cell<u64>,
-    failed_calls: Cell<u64>,
-}
-
 /// One CPU core's request counts for a VPC link target, since the previous collection.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct TargetCalls {
@@ -92,13 +59,6 @@ pub struct TargetCalls {
     pub is_healthy: bool,
 }
 
-/// A guard that counts a request as in flight. Dropping it without recording an outcome counts as neither success nor failure.
-#[derive(Debug)]
-pub(crate) struct InFlightRequest {
-    pub(crate) member: Rc<Member>,
-    attempt: BreakerAttempt,
-}
-
 impl Link {
     /// Creates a load balancer for `endpoints`. Backends that were also in `before` retain their load and failure state.
     pub(crate) fn new(form: Arc<CompiledVpcLink>, endpoints: &[Endpoint], before: Option<&Self>) -> Self {
@@ -106,7 +66,7 @@ impl Link {
             let mut members = before?.members.iter().map(|(_, member)| member);
             members.find(|member| member.address == endpoint.address).cloned()
         };
-        let new = |endpoint: &Endpoint| Rc::new(Member::new(endpoint.address, Arc::clone(&form.id)));
+        let new = |endpoint: &Endpoint| Rc::new(Member::new(endpoint.address, PoolKind::VpcLink, Arc::clone(&form.id)));
         let members =
             endpoints.iter().map(|endpoint| (*endpoint, known(endpoint).unwrap_or_else(|| new(endpoint)))).collect();
         let given = Cell::new(before.map_or(0, |before| before.given.get()));
@@ -156,76 +116,28 @@ impl Link {
 }
 
 impl Member {
-    fn new(address: SocketAddr, link: Arc<str>) -> Self {
-        Self {
-            address,
-            link,
-            owed: Cell::new(0),
-            given: Cell::new(0),
-            breaker: RefCell::default(),
-            is_unhealthy: Cell::new(false),
-            calls: Cell::new(0),
-            failed_calls: Cell::new(0),
-        }
-    }
-
-    /// Returns and resets the backend's request counts.
+    /// Returns and resets the request counts of a VPC link's backend.
     pub(crate) fn take_calls(&self) -> TargetCalls {
         TargetCalls {
-            vpc_link: Arc::clone(&self.link),
+            vpc_link: Arc::clone(&self.pool_name),
             address: self.address,
             calls: self.calls.take(),
             failed: self.failed_calls.take(),
-            is_healthy: !self.is_unhealthy.get() && self.breaker.borrow().is_closed(),
+            is_healthy: !self.is_unhealthy.get() && !self.is_ejected(),
         }
-    }
-
-    fn is_out(&self, now: Instant) -> bool {
-        self.breaker.borrow().open_for(now).is_some()
-    }
-}
-
-impl InFlightRequest {
-    fn new(member: Rc<Member>, now: Instant) -> Self {
-        member.owed.set(member.owed.get() + 1);
-        add(&member.calls, 1);
-        let attempt = member.breaker.borrow_mut().start(&EJECTION, now);
-        Self { member, attempt }
-    }
-
-    /// Records that the backend responded, with any status.
-    pub(crate) fn answered(&self) {
-        if self.member.breaker.borrow_mut().record_success() {
-            info!(target: LOG_TARGET, vpc_link = %self.member.link, address = %self.member.address, "VPC link target receives requests \
-                again");
-        }
-    }
-
-    /// Records a 5xx response. It does not count towards ejection, because other requests may succeed.
-    pub(crate) fn record_server_error(&self) {
-        self.answered();
-        add(&self.member.failed_calls, 1);
-    }
-
-    /// Records a connection failure, reset or timeout, which may eject the backend.
-    pub(crate) fn failed(&self, now: Instant) {
-        add(&self.member.failed_calls, 1);
-        if self.member.breaker.borrow_mut().record_failure(&EJECTION, self.attempt, now) {
-            warn!(target: LOG_TARGET, vpc_link = %self.member.link, address = %self.member.address, "VPC link target failed repeatedly \
-                and receives no requests for now");
-        }
-    }
-}
-
-impl Drop for InFlightRequest {
-    fn drop(&mut self) {
-        self.member.owed.set(self.member.owed.get() - 1);
     }
 }
 
 #[cfg(test)]
 mod tests {
+    use std::time::Duration;
+
+    use http::{HeaderMap, StatusCode};
+
     use super::*;
+    use crate::body::response::Body;
+    use crate::call::BackendResponse;
+    use crate::member::{EJECTION_MAX, FAILURES_MAX};
 
     fn endpoint(port: u16) -> Endpoint {
         Endpoint { address: SocketAddr::from(([10, 0, 0, 1], port)), tier: 0, cost: COST }
@@ -326,7 +238,8 @@ mod tests {
             (calls, failed, is_healthy)
         };
         fail(&link, 1, FAILURES_MAX, now);
-        link.next(&[], now).unwrap().record_server_error();
+        let error = BackendResponse { status: StatusCode::BAD_GATEWAY, headers: HeaderMap::new(), body: Body::Empty };
+        link.next(&[], now).unwrap().record(&mut Ok(error));
         called(&link, now);
         assert_eq!((told(1), told(2)), ((3, 3, false), (2, 1, true)));
         assert_eq!((told(1), told(2)), ((0, 0, false), (0, 0, true)));

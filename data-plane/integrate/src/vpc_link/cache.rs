@@ -23,8 +23,9 @@ use crate::discovery::cloud_map::{CloudMap, Instances};
 use crate::discovery::resolve::{Resolver, timed_out};
 use crate::discovery::srv::Record;
 use crate::fault::{Fault, FaultKind};
+use crate::member::Member;
 use crate::settings::UpstreamSettings;
-use crate::vpc_link::balancer::{COST, Endpoint, Link, Member, TargetCalls};
+use crate::vpc_link::balancer::{COST, Endpoint, Link, TargetCalls};
 use crate::vpc_link::resolution_failures::ResolutionFailures;
 
 /// Maximum number of backends per VPC link. Further addresses are ignored.

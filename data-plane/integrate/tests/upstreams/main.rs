@@ -5,6 +5,7 @@
     reason = "a test that cannot go on has failed; clippy sees only test functions as tests"
 )]
 
+mod address_pool;
 mod codings;
 mod connection_reuse;
 mod disconnects;
