@@ -22,7 +22,7 @@ use http::{HeaderValue, Method, Response, Version, header, request};
 use hyper::body::Incoming;
 use sluice_authorize::{Decisions, KeySets, SigningKeys};
 use sluice_cache::ResponseCache;
-use sluice_compile::{MCP_PATH, RedactedNames};
+use sluice_compile::MCP_PATH;
 use sluice_integrate::{FaultKind as Failed, Guard, RequestBody, Upstreams};
 use sluice_model::protocol::Protocol;
 use tracing::error;
@@ -46,7 +46,9 @@ use crate::{
         respond::{conform, identify, respond},
     },
     reporting::{completion::CompletionGuard, failed_request},
-    request::{connection::Connection, headers::host, id::RequestIds, received::Received, tls},
+    request::{
+        connection::Connection, departure::ClientDeparture, headers::host, id::RequestIds, received::Received, tls,
+    },
     telemetry::{
         counters::CoreCounters,
         events::{EventLog, EventSink},
@@ -96,7 +98,7 @@ impl std::fmt::Debug for Parts {
 /// The source of a request, and any special handling.
 #[derive(Debug, Clone, Copy)]
 enum Mode<'a> {
-    Client,
+    Client(Option<&'a ClientDeparture>),
     /// A test invocation, whose steps are recorded.
     Test(&'a Trace),
     /// A request to an MCP server, or the API request of its tool call.
@@ -175,12 +177,36 @@ impl Gateway {
         connection: &'a Connection,
         receiving: Option<Guard>,
     ) -> impl Future<Output = Response<ResponseBody>> + 'a {
+        let body = self.request_body(parts.version, body, receiving);
+        self.answer(parts, body, connection)
+    }
+
+    /// Like [`Self::serve`], for a server that lets a request finish after its client has left. `departure` then stops only streams.
+    #[inline]
+    pub fn serve_to_end<'a>(
+        &'a self,
+        parts: &'a mut request::Parts,
+        body: Incoming,
+        connection: &'a Connection,
+        receiving: Option<Guard>,
+        departure: &'a ClientDeparture,
+    ) -> impl Future<Output = Response<ResponseBody>> + 'a {
+        let body = self.request_body(parts.version, body, receiving);
+        self.run(parts, body, connection, Mode::Client(Some(departure)))
+    }
+
+    #[inline]
+    fn request_body(
+        &self,
+        version: Version,
+        body: Incoming,
+        receiving: Option<Guard>,
+    ) -> Result<RequestBody, sluice_integrate::Fault> {
         let bytes_max = self.core.settings.body_bytes_max;
-        let body = match parts.version {
+        match version {
             Version::HTTP_2 => RequestBody::multiplexed(body, bytes_max, receiving),
             _ => RequestBody::stream(body, bytes_max, receiving),
-        };
-        self.answer(parts, body, connection)
+        }
     }
 
     /// Returns whether the request's host is a custom domain whose settings allow this connection.
@@ -198,7 +224,7 @@ impl Gateway {
         body: Result<RequestBody, sluice_integrate::Fault>,
         connection: &Connection,
     ) -> impl Future<Output = Response<ResponseBody>> {
-        self.run(parts, body, connection, Mode::Client)
+        self.run(parts, body, connection, Mode::Client(None))
     }
 
     /// Serves a test request and records the steps of each phase in `trace`.
@@ -226,7 +252,7 @@ impl Gateway {
             remove_tool_header(&mut parts.headers);
         }
         if parts.uri.path().ends_with(MCP_PATH)
-            && matches!(mode, Mode::Client)
+            && matches!(mode, Mode::Client(_))
             && let Some(endpoint) = self.mcp_endpoint(parts, connection)
         {
             // Boxed, to keep the future small for other requests.
@@ -241,9 +267,10 @@ impl Gateway {
         let id = self.core.ids.draw(self.core.clock.epoch_ms(started));
         let mut completion = CompletionGuard(Box::new(Exchange::new(id, started, client, Rc::clone(&self.core))));
         let exchange = &mut *completion.0;
-        if let Mode::Test(trace) = mode {
-            trace.hide_those_of(parts, &RedactedNames::default());
-            exchange.watch(trace.clone());
+        match mode {
+            Mode::Client(departure) => exchange.departure = departure.cloned(),
+            Mode::Test(trace) => exchange.watch_test(trace, parts),
+            Mode::Mcp(_) => {}
         }
         let body = body.map(|body| body.of(client_network(client)));
         let is_rest_api = |parts: &request::Parts| {

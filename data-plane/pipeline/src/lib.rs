@@ -65,6 +65,7 @@ pub use limits::address_rate::{ADDRESSES_MAX, AddressRate};
 pub use limits::protection::{BackendGuards, ProtectionGauges};
 pub use request::address::{PathAddresses, api_id_in_host};
 pub use request::connection::{Connection, PrivateNetwork, Scheme};
+pub use request::departure::ClientDeparture;
 pub use request::header_spelling::HeaderSpelling;
 pub use request::received::{BODY_BYTES_MAX, HEADER_VALUE_BYTES_MAX, TARGET_BYTES_MAX};
 pub use request::tls::{CertificateDetails, CipherSuite, PresentedCertificate, TlsSession};

@@ -3,6 +3,7 @@
 pub(crate) mod address;
 pub(crate) mod charset;
 pub(crate) mod connection;
+pub(crate) mod departure;
 pub(crate) mod header_spelling;
 pub(crate) mod headers;
 pub(crate) mod id;

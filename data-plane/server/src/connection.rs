@@ -5,9 +5,11 @@
 
 mod dispatch;
 pub(crate) mod flood_guard;
+mod half_close;
 pub(crate) mod handshake;
 mod head_buffer;
 mod keep_alive;
+mod multiplexed;
 pub(crate) mod pending_handshakes;
 mod preface;
 mod proxy_protocol;
@@ -24,11 +26,11 @@ mod write_buffer;
 use std::{
     cell::Cell,
     convert::Infallible,
-    future::{Future, poll_fn},
-    pin::{Pin, pin},
+    future::Future,
+    pin::Pin,
     rc::Rc,
     sync::Arc,
-    task::{Context, Poll, ready},
+    task::{Context, Poll},
     time::Duration,
 };
 
@@ -39,17 +41,15 @@ use hyper::{
     body::Incoming,
     rt::Executor,
     server::conn::{http1, http2},
-    service::service_fn,
 };
-use hyper_util::rt::{TokioIo, TokioTimer};
+use hyper_util::rt::TokioTimer;
 use sluice_integrate::{Guard, batch_sends};
-use sluice_pipeline::{Connection, Gateway, ResourceLimit, ResponseBody, Upgrade};
+use sluice_pipeline::{ClientDeparture, Connection, Gateway, ResourceLimit, ResponseBody, Upgrade};
 use sluice_portal::PortalServer;
 use tracing::debug;
 
 use self::{
     revocation::DomainConnections, spelling::SpellingRecorder, truncated_body::TruncatedBody, upgrade::DrainPacer,
-    wake_batch::WakeBatch, write_buffer::WriteBuffer,
 };
 pub(crate) use self::{socket::WatchedSocket, stream::ClientStream};
 use crate::connection::{
@@ -86,6 +86,7 @@ pub(crate) struct Engine {
     draining: Rc<Cell<bool>>,
     pacer: Rc<DrainPacer>,
     requests_max: u32,
+    streams_max: u32,
     flood_limits: FloodLimits,
 }
 
@@ -133,7 +134,7 @@ impl Engine {
             .max_send_buf_size(SEND_BYTES_MAX)
             .initial_stream_window_size(bounds.stream_window_bytes)
             .initial_connection_window_size(bounds.connection_window_bytes);
-        let ConnectionLimits { requests_max, flood_limits, .. } = bounds;
+        let ConnectionLimits { requests_max, streams_max, flood_limits, .. } = bounds;
         let pacer = Rc::new(DrainPacer::new(drain_timeout));
         Self {
             builders: Rc::new(Builders { http1, http2 }),
@@ -143,6 +144,7 @@ impl Engine {
             draining,
             pacer,
             requests_max,
+            streams_max,
             flood_limits,
         }
     }
@@ -162,7 +164,17 @@ impl Engine {
             },
             agreed => agreed,
         };
-        let Self { builders, gateway, portals, domain_connections, draining, pacer, requests_max, flood_limits } = self;
+        let Self {
+            builders,
+            gateway,
+            portals,
+            domain_connections,
+            draining,
+            pacer,
+            requests_max,
+            streams_max,
+            flood_limits,
+        } = self;
         watch.flood_guard.allow(flood_limits);
         let session = Rc::new(Session {
             gateway,
@@ -171,12 +183,14 @@ impl Engine {
             draining,
             pacer,
             requests_max,
+            streams_max,
             client,
             watch,
             upgrade: Cell::new(None),
+            unconfirmed: Cell::new(None),
         });
         let ended = match version {
-            HttpVersion::Http2 => Box::pin(serve_http2(&builders.http2, stream, &session)).await,
+            HttpVersion::Http2 => Box::pin(multiplexed::serve(&builders.http2, stream, &session)).await,
             HttpVersion::Http1 | HttpVersion::AsItBegins => keep_alive::serve(&builders.http1, stream, &session).await,
         };
         if let Some(bound) = session.watch.flood_guard.met() {
@@ -192,39 +206,6 @@ impl Engine {
     }
 }
 
-async fn serve_http2(
-    builder: &http2::Builder<OnThisCore>,
-    stream: ClientStream,
-    session: &Rc<Session>,
-) -> hyper::Result<()> {
-    let (watch, shared) = (&session.watch, Rc::clone(session));
-    let service = service_fn(move |request| answer(Rc::clone(&shared), request, None));
-    let write_buffer = WriteBuffer::new(stream);
-    let mut connection = pin!(builder.serve_connection(TokioIo::new(write_buffer.clone()), service));
-    let (mut told, mut gather) = (None, WakeBatch::new());
-    poll_fn(|cx| {
-        watch.flood_guard.turn();
-        let order = watch.order();
-        if told.is_none() {
-            watch.wake_by(cx.waker());
-        }
-        if order == Order::Drop {
-            return Poll::Ready(Ok(()));
-        }
-        if order == Order::Finish && told != Some(order) {
-            connection.as_mut().graceful_shutdown();
-        }
-        told = Some(order);
-        if watch.is_in_use() {
-            ready!(gather.poll(cx));
-        }
-        let ended = connection.as_mut().poll(cx);
-        write_buffer.poll_settle(cx);
-        ended
-    })
-    .await
-}
-
 /// State shared by all requests on one connection.
 struct Session {
     gateway: Rc<Gateway>,
@@ -233,28 +214,27 @@ struct Session {
     draining: Rc<Cell<bool>>,
     pacer: Rc<DrainPacer>,
     requests_max: u32,
+    streams_max: u32,
     client: Connection,
     watch: Rc<Watchdog>,
     /// The handler that takes over the connection once hyper has sent a 101 response.
     upgrade: Cell<Option<Upgrade>>,
+    /// The last HTTP/1 response, if its client may have left before it. The request is counted when it is known whether that is so.
+    unconfirmed: Cell<Option<Box<ResponseBody>>>,
 }
 
 async fn answer(
-    session: Rc<Session>,
+    session: &Rc<Session>,
     request: Request<Incoming>,
-    spelling: Option<Rc<SpellingRecorder>>,
+    spelling: Option<&SpellingRecorder>,
+    departure: &ClientDeparture,
 ) -> Result<Response<TruncatedBody<WatchedBody>>, Infallible> {
     let version = request.version();
     let mut answering = Answering::begin(&session.watch, version);
-    if version == Version::HTTP_2 && session.watch.flood_guard.has_given_up() {
-        // hyper starts requests that were already reset, and notices the reset only when the task yields. This client has reset requests
-        // before, so yield now to avoid opening a backend connection for each one.
-        tokio::task::yield_now().await;
-    }
     let receiving = (!request.body().is_end_stream()).then(|| Box::new(session.watch.receive()) as Guard);
     let (mut parts, body) = request.into_parts();
     let mut response = match session.gateway.portal_visit(&parts, &session.client) {
-        None => session.gateway.serve(&mut parts, body, &session.client, receiving).await,
+        None => session.gateway.serve_to_end(&mut parts, body, &session.client, receiving, departure).await,
         Some(visit) => {
             let client = (&*session.gateway, &session.client);
             Box::pin(session.portals.serve(client, &visit, &mut parts, (body, receiving))).await
@@ -277,13 +257,22 @@ async fn answer(
     if let Some(spelling) = spelling {
         spelling.recycle(parts.extensions);
     }
+    let mut unconfirmed_in = None;
+    if departure.has_happened() && response.status() != StatusCode::SWITCHING_PROTOCOLS {
+        if version == Version::HTTP_2 {
+            response.body_mut().discard();
+        } else {
+            unconfirmed_in = Some(Rc::clone(session));
+        }
+    }
     if version == Version::HTTP_10 {
         // HTTP/1.0 has no chunks (RFC 9112, section 8).
         session.watch.set_needs_reset(response.body().size_hint().exact().is_none());
     }
     let owed = session.watch.owe();
     answering.is_whole = response.body().is_end_stream();
-    Ok(response.map(|body| TruncatedBody::new(WatchedBody { body, owed, answering }, Rc::clone(&session.watch))))
+    let watch = Rc::clone(&session.watch);
+    Ok(response.map(|body| TruncatedBody::new(WatchedBody { body, owed, answering, unconfirmed_in }, watch)))
 }
 
 /// Tracks a request until its response is complete. Dropping it earlier counts as a cancellation by the client.
@@ -311,6 +300,17 @@ struct WatchedBody {
     body: ResponseBody,
     owed: Owed,
     answering: Answering,
+    /// The session that receives the body when it is dropped, if the client may have left before the response.
+    unconfirmed_in: Option<Rc<Session>>,
+}
+
+impl Drop for WatchedBody {
+    fn drop(&mut self) {
+        if let Some(session) = &self.unconfirmed_in {
+            let body = std::mem::replace(&mut self.body, Bytes::new().into());
+            session.unconfirmed.set(Some(Box::new(body)));
+        }
+    }
 }
 
 impl Body for WatchedBody {

@@ -6,6 +6,7 @@ mod access_logs;
 mod caching;
 mod conforming;
 mod cut_responses;
+mod disconnects;
 mod draining;
 mod early_answers;
 #[path = "../../pipeline/tests/fixture/mod.rs"]

@@ -37,6 +37,7 @@ use crate::context::web_socket::WebSocketEvent;
 use crate::fault::Fault;
 use crate::limits::headers::RateLimitStatus;
 use crate::limits::protection::in_flight::InFlightPermit;
+use crate::request::departure::ClientDeparture;
 use crate::request::id::RequestId;
 use crate::request::tls::CipherSuite;
 use crate::telemetry::counters::{CacheResult, ThrottledBy};
@@ -51,6 +52,8 @@ pub(crate) struct Exchange {
     id: RequestId,
     pub(crate) started: Instant,
     client: IpAddr,
+    /// `None` if the server cancels the request by dropping it.
+    pub(crate) departure: Option<ClientDeparture>,
     /// The negotiated TLS cipher suite, if this node terminates TLS for the connection.
     cipher_suite: Option<CipherSuite>,
     core: Rc<Core>,
@@ -168,6 +171,7 @@ impl Exchange {
             id,
             started,
             client,
+            departure: None,
             cipher_suite: None,
             core,
             stage_state: None,
@@ -361,6 +365,12 @@ impl Exchange {
         if let Some(traced) = &mut self.traced {
             traced.answer(|| self.started.elapsed());
         }
+    }
+
+    /// Records that the client did not receive the response.
+    pub(crate) fn discard_response(&mut self) {
+        self.status = None;
+        self.sent = 0;
     }
 
     /// The response status, once the response has started.

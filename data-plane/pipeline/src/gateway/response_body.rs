@@ -36,6 +36,14 @@ impl ResponseBody {
         matches!(self.body, Body::Streaming(_))
     }
 
+    /// Drops the content, and counts the request as one whose client disconnected before the response.
+    pub fn discard(&mut self) {
+        self.body = Body::Empty;
+        if let Some(completion) = &mut self.completion {
+            completion.0.discard_response();
+        }
+    }
+
     /// Takes the handler for the upgraded connection, if this is a 101 response. The server runs the handler after sending the response
     /// head.
     pub fn take_upgrade(&mut self) -> Option<Upgrade> {

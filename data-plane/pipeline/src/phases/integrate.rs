@@ -155,7 +155,8 @@ impl Integrate {
                 if settings.0.is_default() {
                     self.core.upstreams.call(proxy, call).await
                 } else {
-                    Box::pin(transfer::call(&self.core.upstreams, proxy, call, settings)).await
+                    Box::pin(transfer::call(&self.core.upstreams, proxy, call, settings, exchange.departure.as_ref()))
+                        .await
                 }
             }
             Target::Aggregate(calls) => {

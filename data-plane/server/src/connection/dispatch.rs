@@ -1,7 +1,7 @@
 //! Runs the requests of an HTTP/1 connection beside hyper instead of inside it.
 //!
 //! A proxied request wakes its task several times. Each poll of hyper reads the clock and checks both directions of the socket, so hyper is
-//! polled only for its own events and for a response. A request can also outlive its connection, which a WebSocket handshake needs.
+//! polled only for its own events and for a response. A request can also outlive its connection.
 
 use std::{
     cell::RefCell,
@@ -92,6 +92,11 @@ impl<'a, Request, Handler: FnMut(Request) -> F, F: Future> Dispatcher<'a, Reques
             self.in_flight.set(None);
             self.notify_connection();
         }
+    }
+
+    /// Returns whether a request is waiting for its response.
+    pub(super) fn is_busy(&self) -> bool {
+        self.in_flight.is_some()
     }
 
     /// Runs the request that the connection has abandoned, if any, and discards its response.

@@ -11,7 +11,6 @@
 //! need `h2` to release its buffers and the HPACK tables, which both sides keep for the life of the connection.
 
 use std::{
-    cell::Cell,
     future::poll_fn,
     pin::{Pin, pin},
     rc::Rc,
@@ -19,19 +18,18 @@ use std::{
 };
 
 use futures_util::FutureExt as _;
-use http::{Request, header};
-use http_body::Body as _;
+use http::Request;
 use hyper::{body::Incoming, server::conn::http1::Builder, service::service_fn};
 use hyper_util::rt::TokioIo;
-use sluice_pipeline::Upgrade;
+use sluice_pipeline::{ClientDeparture, Upgrade};
 use tokio::io::AsyncWriteExt as _;
 
 use super::{
     ClientStream, Session, SpellingRecorder, answer,
     dispatch::{Dispatcher, Mailbox},
-    upgrade,
+    half_close, upgrade,
 };
-use crate::connection::watchdog::Order;
+use crate::connection::watchdog::{HalfClose, Order};
 
 /// The state of a connection after hyper releases it.
 enum Left {
@@ -87,16 +85,16 @@ async fn engaged(builder: &Builder, mut stream: ClientStream, session: &Rc<Sessi
     let watch = &session.watch;
     let spelling = Rc::new(SpellingRecorder::default());
     stream.set_recorder(Some(Rc::clone(&spelling)));
-    let (mailbox, is_handshake) = (Mailbox::new(), Cell::new(false));
+    let departure = ClientDeparture::default();
+    let mailbox = Mailbox::new();
     let service = service_fn(|mut request: Request<Incoming>| {
         spelling.attach(&mut request);
-        is_handshake.set(request.headers().contains_key(header::SEC_WEBSOCKET_KEY) && request.body().is_end_stream());
         mailbox.call(request)
     });
     let mut connection = builder.serve_connection(TokioIo::new(stream), service);
     let task = poll_fn(|cx| Poll::Ready(cx.waker().clone())).await;
     watch.wake_by(&task);
-    let handler = |request| answer(Rc::clone(session), request, Some(Rc::clone(&spelling)));
+    let handler = |request| answer(session, request, Some(&spelling), &departure);
     let in_flight = pin!(None);
     let mut dispatcher = Dispatcher::new(&mailbox, handler, in_flight, task);
     let mut is_closing = false;
@@ -116,26 +114,22 @@ async fn engaged(builder: &Builder, mut stream: ClientStream, session: &Rc<Sessi
         }
         dispatcher.poll(Pin::new(&mut connection), cx).map(Some)
     });
-    if let Some(ended) = ended.await {
-        if is_handshake.get() {
-            // `$connect` may already have stored the connection ID, so it must finish, and `$disconnect` must follow if it succeeds.
+    if let Some(mut ended) = ended.await {
+        departure.signal();
+        if ended.as_ref().is_err_and(hyper::Error::is_incomplete_message) {
+            let finishing = Box::pin(half_close::finish_response(&mut dispatcher, &mut connection, watch));
+            ended = watch.unless_dropped(finishing).await.unwrap_or(Ok(()));
+        }
+        if dispatcher.is_busy() {
+            // The client has left, but a complete request must still reach its integration.
+            watch.half_close.set(HalfClose::Reset);
             watch.unless_dropped(dispatcher.finish_request()).await;
         }
         dispatcher.cancel_request();
-        // hyper ends without closing the socket after a 101 response.
-        if let Some(handler) = session.upgrade.take() {
-            let parts = connection.into_parts();
-            let mut stream = parts.io.into_inner();
-            stream.put_back(&parts.read_buf);
-            stream.set_recorder(None);
-            return Ok(Left::Upgraded(stream, handler));
-        }
-        if ended.is_err() {
-            // hyper does not shut down the socket after an error.
-            let stream = connection.into_parts().io.into_inner();
-            drop(watch.unless_dropped(stream.cut()).await);
-        }
-        return ended.map(|()| Left::Ended);
+        let parts = connection.into_parts();
+        let mut stream = parts.io.into_inner();
+        stream.put_back(&parts.read_buf);
+        return leave(stream, ended, session).await;
     }
     // Graceful shutdown completes immediately if nothing is in flight.
     Pin::new(&mut connection).graceful_shutdown();
@@ -155,6 +149,25 @@ async fn engaged(builder: &Builder, mut stream: ClientStream, session: &Rc<Sessi
         drop(watch.unless_dropped(stream.shutdown()).await);
     }
     Ok(Left::Ended)
+}
+
+/// Upgrades or closes a connection with which hyper has finished.
+async fn leave(mut stream: ClientStream, ended: hyper::Result<()>, session: &Session) -> hyper::Result<Left> {
+    // hyper ends without closing the socket after a 101 response. If the client has left, `$disconnect` must still follow `$connect`.
+    if let Some(handler) = session.upgrade.take() {
+        stream.set_recorder(None);
+        return Ok(Left::Upgraded(stream, handler));
+    }
+    if ended.is_err() {
+        // hyper does not shut down the socket after an error.
+        drop(session.watch.unless_dropped(stream.cut()).await);
+    }
+    if let Some(mut response) = session.unconfirmed.take()
+        && session.watch.unless_dropped(stream.socket().was_rejected()).await != Some(false)
+    {
+        response.discard();
+    }
+    ended.map(|()| Left::Ended)
 }
 
 async fn rest(stream: &ClientStream, session: &Session) -> Woken {

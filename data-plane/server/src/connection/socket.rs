@@ -10,21 +10,27 @@ use std::{
     pin::{Pin, pin},
     rc::Rc,
     task::{Context, Poll, ready},
+    time::Duration,
 };
 
 use tokio::{
     io::{AsyncRead, AsyncWrite, ReadBuf},
     net::TcpStream,
     task::yield_now,
+    time::{sleep, timeout},
 };
 
-use crate::connection::watchdog::Watchdog;
+use crate::connection::watchdog::{HalfClose, Watchdog};
 
 /// The buffer size for discarding client data during a lingering close.
 const DISCARDED_BYTES: usize = 8 * 1024;
 
 /// The maximum size of a vectored write that is copied into one buffer and sent with `send`. Up to this size, that is faster than `writev`.
 const JOINED_BYTES_MAX: usize = 4 * 1024;
+
+/// How long and how often a closed socket is checked for the client's reaction to its last data.
+const REACTION_TIMEOUT: Duration = Duration::from_secs(1);
+const REACTION_INTERVAL: Duration = Duration::from_millis(10);
 
 thread_local! {
     /// A per-thread buffer for combining the slices of a small vectored write.
@@ -59,6 +65,25 @@ impl WatchedSocket {
         self.socket.poll_read_ready(cx).map(drop)
     }
 
+    /// Returns whether the client had left before the last data reached it. Call it after shutting the socket down.
+    pub(super) async fn was_rejected(&self) -> bool {
+        // The socket has no peer once the client has acknowledged the shutdown or sent a reset. Only the latter is an event.
+        let disconnected = async {
+            while self.socket.peer_addr().is_ok() {
+                sleep(REACTION_INTERVAL).await;
+            }
+        };
+        let _ = timeout(REACTION_TIMEOUT, disconnected).await;
+        self.is_reset()
+    }
+
+    fn is_reset(&self) -> bool {
+        if matches!(self.socket.take_error(), Ok(Some(_))) {
+            self.watch.half_close.set(HalfClose::Reset);
+        }
+        self.watch.half_close.get() == HalfClose::Reset
+    }
+
     /// Reads available data and returns its length. Yields instead if the connection has used up its read budget.
     fn poll_some(&mut self, cx: &mut Context<'_>, buf: &mut ReadBuf<'_>) -> Poll<io::Result<usize>> {
         if self.watch.flood_guard.turn_is_over() {
@@ -90,8 +115,13 @@ impl WatchedSocket {
     fn written(&self, outcome: Poll<io::Result<usize>>) -> Poll<io::Result<usize>> {
         match &outcome {
             Poll::Pending => self.watch.blocked(),
-            Poll::Ready(Ok(count)) => self.watch.wrote(*count),
-            Poll::Ready(Err(_)) => {}
+            Poll::Ready(Ok(count)) => {
+                self.watch.wrote(*count);
+                if self.watch.half_close.get() == HalfClose::Untested {
+                    self.watch.half_close.set(HalfClose::Tested);
+                }
+            }
+            Poll::Ready(Err(_)) => self.watch.half_close.set(HalfClose::Reset),
         }
         outcome
     }
@@ -146,6 +176,10 @@ impl AsyncWrite for WatchedSocket {
     }
 
     fn poll_flush(mut self: Pin<&mut Self>, cx: &mut Context<'_>) -> Poll<io::Result<()>> {
+        // hyper no longer reads from a client that has closed its sending side, so only a flush can report its reset.
+        if self.watch.half_close.get() != HalfClose::No && self.is_reset() {
+            return Poll::Ready(Err(io::ErrorKind::ConnectionReset.into()));
+        }
         Pin::new(&mut self.socket).poll_flush(cx)
     }
 

@@ -57,20 +57,23 @@ impl ClientStream {
     ///
     /// # Errors
     /// The client has already closed the connection.
-    pub(super) async fn cut(self) -> io::Result<()> {
-        match self.carrier {
-            Carrier::Plain(mut socket) => socket.shutdown().await,
-            Carrier::Tls(tls) => tls.into_inner().0.shutdown().await,
+    pub(super) async fn cut(&mut self) -> io::Result<()> {
+        match &mut self.carrier {
+            Carrier::Plain(socket) => socket.shutdown().await,
+            Carrier::Tls(tls) => tls.get_mut().0.shutdown().await,
+        }
+    }
+
+    pub(super) fn socket(&self) -> &WatchedSocket {
+        match &self.carrier {
+            Carrier::Plain(socket) => socket,
+            Carrier::Tls(tls) => tls.get_ref().0,
         }
     }
 
     /// Polls until the client sends data or closes the connection.
     pub(super) fn poll_readable(&self, cx: &mut Context<'_>) -> Poll<()> {
-        let socket = match &self.carrier {
-            Carrier::Plain(socket) => socket,
-            Carrier::Tls(tls) => tls.get_ref().0,
-        };
-        socket.poll_readable(cx)
+        self.socket().poll_readable(cx)
     }
 
     fn poll_fill(&mut self, cx: &mut Context<'_>, buf: &mut ReadBuf<'_>) -> Poll<io::Result<()>> {
@@ -85,7 +88,11 @@ impl ClientStream {
         }
         match &mut self.carrier {
             Carrier::Plain(socket) => Pin::new(socket).poll_read(cx, buf),
-            Carrier::Tls(tls) => Pin::new(tls).poll_read(cx, buf),
+            Carrier::Tls(tls) => Pin::new(tls).poll_read(cx, buf).map(|result| match result {
+                // HTTP's framing reveals a truncated request, so the client may omit `close_notify` (RFC 9112, section 9.8).
+                Err(error) if error.kind() == io::ErrorKind::UnexpectedEof => Ok(()),
+                result => result,
+            }),
         }
     }
 }

@@ -57,6 +57,20 @@ enum Rest {
     Taken,
 }
 
+/// An HTTP/1 client's end of data looks the same whether it has left or still reads. Only a write tells, by provoking a reset.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Default)]
+pub(crate) enum HalfClose {
+    /// The client has not closed its sending side.
+    #[default]
+    No,
+    /// Nothing has been written since the client closed its sending side.
+    Untested,
+    /// Data has been written since, and no reset has been seen.
+    Tested,
+    /// The client has left.
+    Reset,
+}
+
 /// A command to a connection's task. Later variants override earlier ones.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Default)]
 pub(crate) enum Order {
@@ -103,6 +117,8 @@ pub(crate) struct Watchdog {
     needs_reset: Cell<bool>,
     /// When the lingering close began, in seconds on `clock`.
     lingering: Cell<Option<u32>>,
+    /// What is known about a client that has closed its sending side.
+    pub(crate) half_close: Cell<HalfClose>,
     /// Counts client activity that produces no response, such as stream resets.
     pub(crate) flood_guard: FloodGuard,
     rest: Cell<Rest>,
@@ -125,6 +141,7 @@ impl Watchdog {
             unread: Cell::new(false),
             needs_reset: Cell::new(false),
             lingering: Cell::new(None),
+            half_close: Cell::default(),
             flood_guard: FloodGuard::default(),
             rest: Cell::default(),
             order: Cell::default(),
@@ -220,6 +237,14 @@ impl Watchdog {
     fn in_flight(self: &Rc<Self>) -> InFlight {
         self.in_flight.set(self.in_flight.get() + 1);
         InFlight(Rc::clone(self))
+    }
+
+    /// Records that the client cancelled a request. On HTTP/2, too many cancellations close the connection.
+    pub(crate) fn given_up(&self) {
+        if self.multiplexed.get() {
+            self.flood_guard.given_up();
+            self.ends_if_excessive();
+        }
     }
 
     /// Returns whether a request is in flight.
@@ -356,13 +381,9 @@ impl Watchdog {
 pub(crate) struct InFlight(Rc<Watchdog>);
 
 impl InFlight {
-    /// Records that the client cancelled the request. On HTTP/2, too many cancellations close the connection.
+    /// Records that the client cancelled the request.
     pub(crate) fn given_up(&self) {
-        let watch = &self.0;
-        if watch.multiplexed.get() {
-            watch.flood_guard.given_up();
-            watch.ends_if_excessive();
-        }
+        self.0.given_up();
     }
 }
 

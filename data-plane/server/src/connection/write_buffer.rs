@@ -9,12 +9,15 @@
 use std::{
     cell::RefCell,
     io::{self, IoSlice},
-    pin::Pin,
+    pin::{Pin, pin},
     rc::Rc,
     task::{Context, Poll, ready},
 };
 
-use tokio::io::{AsyncRead, AsyncWrite, ReadBuf};
+use tokio::{
+    io::{AsyncRead, AsyncWrite, ReadBuf},
+    task::yield_now,
+};
 
 use super::stream::ClientStream;
 
@@ -39,13 +42,22 @@ struct Shared<S> {
     sent: usize,
     /// Whether the underlying stream has been flushed. TLS has a buffer of its own.
     is_flushed: bool,
-    /// A write error that has not been reported to hyper yet.
+    /// An error that has not been reported to hyper yet.
     failure: Option<io::Error>,
+    /// Whether a read has found the end of the client's data.
+    has_ended: bool,
 }
 
 impl<S: AsyncWrite + Unpin> WriteBuffer<S> {
     pub(super) fn new(stream: S) -> Self {
-        Self(Rc::new(RefCell::new(Shared { stream, kept: Vec::new(), sent: 0, is_flushed: true, failure: None })))
+        Self(Rc::new(RefCell::new(Shared {
+            stream,
+            kept: Vec::new(),
+            sent: 0,
+            is_flushed: true,
+            failure: None,
+            has_ended: false,
+        })))
     }
 
     /// Writes and flushes the buffered data. If the stream would block, the task is woken later and must call this again.
@@ -105,7 +117,15 @@ impl<S: AsyncRead + Unpin> AsyncRead for WriteBuffer<S> {
         if let Some(failure) = shared.failure.take() {
             return Poll::Ready(Err(failure));
         }
-        Pin::new(&mut shared.stream).poll_read(cx, buf)
+        let before = buf.filled().len();
+        let result = ready!(Pin::new(&mut shared.stream).poll_read(cx, buf));
+        if buf.filled().len() > before || std::mem::replace(&mut shared.has_ended, true) {
+            return Poll::Ready(result);
+        }
+        // hyper drops the requests that it reads together with the end of their connection, so let them start first.
+        shared.failure = result.err();
+        let _ = pin!(yield_now()).poll(cx);
+        Poll::Pending
     }
 }
 

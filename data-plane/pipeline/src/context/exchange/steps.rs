@@ -1,12 +1,16 @@
 //! Records the processing steps of a request, for test invocations and the execution log.
 
+use http::request;
+use sluice_compile::RedactedNames;
+
 use super::Exchange;
 use crate::telemetry::step_recorder::{Depth, Explanation, Trace};
 
 impl Exchange {
-    /// Starts recording the request's processing steps in `trace`.
-    pub(crate) fn watch(&mut self, trace: Trace) {
-        self.extras.get_or_insert_default().trace = Some(trace);
+    /// Starts recording the processing steps of the test request `parts` in `trace`.
+    pub(crate) fn watch_test(&mut self, trace: &Trace, parts: &request::Parts) {
+        trace.hide_those_of(parts, &RedactedNames::default());
+        self.extras.get_or_insert_default().trace = Some(trace.clone());
     }
 
     /// Returns whether the request's processing steps are being recorded with at least the detail of `depth`.

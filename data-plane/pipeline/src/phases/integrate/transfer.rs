@@ -1,8 +1,16 @@
 //! Calls an HTTP proxy integration that uses options such as response streaming or WebSocket passthrough.
 
+use std::time::Duration;
+
 use http::{HeaderMap, HeaderName, Method, Version, header};
 use sluice_compile::{HttpProxy, Transfer};
-use sluice_integrate::{BackendResponse, Call, Fault, Upstreams};
+use sluice_integrate::{BackendResponse, Call, Fault, FaultKind, Upstreams};
+use tokio::time::{Instant, sleep_until};
+
+use crate::request::departure::ClientDeparture;
+
+/// The time that the call of a stream has to deliver its request, before its client's departure can cancel it.
+const DELIVERY_TIME: Duration = Duration::from_secs(1);
 
 /// Calls the backend. `version` is the client's HTTP version.
 pub(super) async fn call(
@@ -10,6 +18,7 @@ pub(super) async fn call(
     proxy: &HttpProxy,
     call: Call<'_>,
     (transfer, version): (Transfer, Version),
+    departure: Option<&ClientDeparture>,
 ) -> Result<BackendResponse, Fault> {
     let is_get = call.method == Method::GET && proxy.verb.as_ref().is_none_or(|verb| verb == Method::GET);
     // RFC 6455, section 4.1. The backend checks the rest of the handshake.
@@ -19,9 +28,20 @@ pub(super) async fn call(
         && has_token(call.headers, header::CONNECTION, "upgrade")
         && has_token(call.headers, header::UPGRADE, "websocket");
     if transfer.passes_web_sockets && is_handshake {
-        upstreams.open_web_socket(proxy, call).await
-    } else {
-        upstreams.transfer(proxy, call, transfer).await
+        return upstreams.open_web_socket(proxy, call).await;
+    }
+    let Some(departure) = departure.filter(|_| transfer.relays_body()) else {
+        return upstreams.transfer(proxy, call, transfer).await;
+    };
+    let delivered = Instant::from_std(call.began) + DELIVERY_TIME;
+    let cancelled = async {
+        departure.wait().await;
+        sleep_until(delivered).await;
+    };
+    tokio::select! {
+        biased;
+        result = upstreams.transfer(proxy, call, transfer) => result,
+        () = cancelled => Err(Fault::new(FaultKind::ClientGone, "the client left before the response stream began")),
     }
 }
 
