@@ -51,7 +51,7 @@ async fn of_those_who_ask_for_one_answer_at_once_one_reaches_the_backend() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn when_a_client_goes_away_the_next_one_has_the_backend_called() {
+async fn when_a_client_goes_away_its_call_still_serves_the_next_one() {
     let backend = Backend::start();
     let node = node(&backend).await;
     let (address, port) = (node.http(), node.operations());
@@ -62,14 +62,12 @@ async fn when_a_client_goes_away_the_next_one_has_the_backend_called() {
         let mut second = Client::connect(address);
         second.send(&held(2));
         first.hang_up();
+        backend.release();
         wait_until("the first one is gone", || {
             let line = "sluice_requests_total{api_id=\"pets\",stage=\"dev\",status=\"hung_up\"} 1";
             operations(port, "/metrics").body.lines().any(|found| found == line)
         });
-        backend.release();
-        backend.wait_held();
-        backend.release();
-        assert!(second.answer(true).body.contains("x-number: 2"));
+        assert!(second.answer(true).body.contains("x-number: 1"));
     })
     .await;
     node.shutdown().await;

@@ -87,7 +87,7 @@ async fn a_request_with_a_coding_that_is_not_undone_is_refused() {
         }
         let mut client = Client::connect(address);
         let taken = client.request(&request("Chunked"));
-        assert_eq!((taken.status, field(&taken.body, "transfer-encoding").as_deref()), (200, Some("chunked")));
+        assert_eq!((taken.status, field(&taken.body, "content-length").as_deref()), (200, Some("2")));
         assert_eq!(client.request(&get("/mock")).status, 200, "and the connection lives on");
     })
     .await;

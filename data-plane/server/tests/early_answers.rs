@@ -5,7 +5,7 @@ use std::io::{Read as _, Write as _};
 use std::net::TcpListener;
 
 use crate::rig::script::{Then, hasty};
-use crate::rig::{Backend, Client, blocking, field, frames, get, node, settings};
+use crate::rig::{Backend, Client, blocking, field, frames, get, node, settings, streaming_node};
 
 /// Begins an upload of which only the first bytes are sent.
 fn begin_upload(client: &mut Client, length: usize) {
@@ -28,7 +28,7 @@ async fn a_client_has_the_whole_of_an_early_answer_before_it_has_sent_its_body()
         ("it says close, and closes", said, Then::Closes, 200, announced),
         ("it declines", declined, Then::Keeps, 413, announced),
     ] {
-        let node = node(settings(), hasty(answer, then)).await;
+        let node = streaming_node(hasty(answer, then)).await;
         let address = node.http();
         blocking(move || {
             let mut client = Client::connect(address);
@@ -67,7 +67,7 @@ async fn a_response_of_the_gateway_announces_the_close_only_if_the_request_body_
 #[tokio::test(flavor = "multi_thread")]
 async fn a_connection_lives_on_when_the_rest_of_its_request_is_taken_after_the_answer() {
     let listener = TcpListener::bind("127.0.0.1:0").unwrap();
-    let node = node(settings(), listener.local_addr().unwrap()).await;
+    let node = streaming_node(listener.local_addr().unwrap()).await;
     let address = node.http();
     blocking(move || {
         let mut client = Client::connect(address);
@@ -121,7 +121,7 @@ async fn an_http2_request_that_is_sent_to_its_end_is_not_reset_behind_its_early_
     for (answer, path, expected) in
         [(plain, "/dev/x", "hi"), (declined, "/dev/x", "hi"), (plain, "/elsewhere", forbidden)]
     {
-        let node = node(settings(), hasty(answer, Then::Closes)).await;
+        let node = streaming_node(hasty(answer, Then::Closes)).await;
         let address = node.http();
         blocking(move || {
             let mut wire = frames::Wire::connect(address);
@@ -144,7 +144,7 @@ async fn an_http2_stream_whose_client_stays_silent_is_reset_without_error_behind
         [(plain, "/dev/x", "hi"), (declined, "/dev/x", "hi"), (plain, "/elsewhere", r#"{"message":"Forbidden"}"#)];
     // Run the cases concurrently, because each waits for a timeout.
     let checks = cases.map(|(answer, path, expected)| async move {
-        let node = node(settings(), hasty(answer, Then::Closes)).await;
+        let node = streaming_node(hasty(answer, Then::Closes)).await;
         let address = node.http();
         blocking(move || {
             let mut wire = frames::Wire::connect(address);

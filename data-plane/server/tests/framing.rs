@@ -192,7 +192,7 @@ async fn a_request_that_is_framed_twice_is_framed_anew_and_its_connection_ends()
             let answer = client.request(&post(&fields, &format!("0\r\n\r\n{SMUGGLED}")));
             assert_eq!(answer.status, 200, "RFC 9112, 6.3, 3: the coding overrides the length");
             let (seen, framing) = (&answer.body, field(&answer.body, "transfer-encoding"));
-            assert_eq!((framing.as_deref(), field(seen, "content-length")), (Some("chunked"), None), "{seen}");
+            assert_eq!((framing.as_deref(), field(seen, "content-length")), (None, Some("0".to_owned())), "{seen}");
             assert!(seen.starts_with("POST /base/x ") && seen.ends_with("\n\n"), "{seen}");
             assert!(client.is_closed(), "RFC 9112, 6.1: and the connection ends");
         }

@@ -6,7 +6,7 @@ use std::time::Duration;
 
 use crate::fixture::{Api, Board, Rows, mock, proxy, stage};
 use crate::rig::script::{Then, hasty, listening, read_head};
-use crate::rig::{Backend, Client, PATIENCE, blocking, field, frames, get, node, settings};
+use crate::rig::{Backend, Client, PATIENCE, blocking, field, frames, get, node, settings, streaming_node};
 use sluice_data::DataNode;
 use sluice_proto::model::Integration;
 
@@ -178,7 +178,7 @@ async fn a_client_that_still_sends_gets_all_of_an_answer_that_is_cut_short() {
         let _ = socket.shutdown(Shutdown::Write);
         let _ = std::io::copy(&mut socket, &mut std::io::sink());
     });
-    let node = node(settings(), backend).await;
+    let node = streaming_node(backend).await;
     let address = node.http();
     blocking(move || {
         let upload = format!("POST /dev/x HTTP/1.1\r\n{HOST}Content-Length: 8000000\r\n\r\n{}", "y".repeat(1_000_000));

@@ -153,9 +153,9 @@ async fn a_client_that_hangs_up_is_counted() {
         client.send(&get("/held"));
         backend.wait_held();
         client.hang_up();
+        backend.release();
         let line = "sluice_requests_total{api_id=\"pets\",stage=\"dev\",status=\"hung_up\"} 1";
         wait_until("it is counted", || operations(ops, "/metrics").body.contains(line));
-        backend.release();
     })
     .await;
     node.shutdown().await;

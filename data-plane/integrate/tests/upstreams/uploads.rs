@@ -1,13 +1,14 @@
 //! Tests of sending request bodies to a backend.
 
 use std::sync::Arc;
+use std::time::Duration;
 
 use bytes::Bytes;
 use http::Method;
 use http::header::HeaderMap;
 use sluice_integrate::{
-    Call, FaultKind, Forwarded, ForwardingMode, MemoryBudget, RequestBody, SystemRoots, UpstreamSettings, UpstreamTls,
-    Upstreams,
+    Call, FaultKind, Forwarded, ForwardingMode, MemoryBudget, RequestBody, SystemRoots, UploadLimit, UpstreamSettings,
+    UpstreamTls, Upstreams,
 };
 use tokio::io::AsyncWriteExt as _;
 use tokio::sync::watch;
@@ -252,6 +253,36 @@ fn a_slow_body_is_rejected_when_memory_is_scarce() {
             assert_eq!(fault.kind, expected, "{what}");
             assert!(seconds.contains(&(now() - began).as_secs()), "{what}: {:?}", now() - began);
             assert_eq!(room.taken(), 0, "{what}");
+        }
+    });
+}
+
+#[test]
+fn an_upload_that_pauses_or_takes_too_long_streams_from_its_start() {
+    on_a_core(async {
+        for (interval_s, expected_s) in [(60, 30..=35), (20, 300..=325)] {
+            let upstreams = upstreams();
+            let (incoming, mut client) = client_body("content-length: 100").await;
+            let mut body = RequestBody::stream(incoming, u64::MAX, None).unwrap();
+            let mut unsent = 0..100;
+            let drip = async {
+                for byte in &mut unsent {
+                    client.write_u8(byte).await.unwrap();
+                    tokio::time::sleep(Duration::from_secs(interval_s)).await;
+                }
+            };
+            let began = now();
+            let limit = tokio::select! {
+                biased;
+                limit = upstreams.buffer_upload(&mut body) => limit.unwrap(),
+                () = passing_time(drip) => panic!("the whole upload was buffered"),
+            };
+            assert_eq!(limit, Some(UploadLimit::Time));
+            let waited_s = (now() - began).as_secs();
+            assert!(expected_s.contains(&waited_s), "{waited_s} s");
+            client.write_all(&Vec::from_iter(unsent)).await.unwrap();
+            assert_eq!(body.exact_len(), Some(100));
+            assert_eq!(upstreams.hold(&mut body, 100).await.unwrap(), Vec::from_iter(0..100));
         }
     });
 }

@@ -37,6 +37,7 @@ const DRIPPING: usize = 5;
 async fn started(backend: &Recorder) -> DataNode {
     let mut slow = proxy(&format!("http://{}/slow", backend.address));
     slow.timeout_in_millis = Some(500);
+    slow.request_transfer_mode = Some("STREAM".into());
     let api = Api::new("pets").method("GET", "/mock", mock("200", "mock")).method("POST", "/slow", slow);
     let settings = Settings { timeouts_head: BOUND, timeouts_idle: BOUND, timeouts_send: BOUND, ..settings() };
     DataNode::start_with(settings, Board::of(Rows::default().deploy(&api, stage()))).await.unwrap()
@@ -100,7 +101,7 @@ async fn a_head_of_http2_that_does_not_come_to_an_end_is_dropped_at_its_bound() 
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn bodies_that_do_not_come_to_an_end_end_with_their_integration_and_others_do_not_notice() {
+async fn streamed_bodies_that_do_not_come_to_an_end_end_with_their_integration_and_others_do_not_notice() {
     let recorder = Recorder::start();
     let node = started(&recorder).await;
     let address = node.http();

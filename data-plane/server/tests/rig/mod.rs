@@ -38,9 +38,11 @@ pub(crate) fn settings() -> Settings {
 
 /// Returns a configuration with API `pets` and stage `dev`. `/mock` is a mock integration, and other paths are proxied to `backend`.
 pub(crate) fn board(backend: SocketAddr) -> Arc<Board> {
+    board_with(proxy(&format!("http://{backend}/base/{{proxy}}")))
+}
+
+fn board_with(mut proxied: Integration) -> Arc<Board> {
     let mut rows = Rows::default();
-    let to_backend = || proxy(&format!("http://{backend}/base/{{proxy}}"));
-    let mut proxied = to_backend();
     proxied.request_parameters =
         [("integration.request.path.proxy".to_owned(), "method.request.path.proxy".to_owned())].into();
     let api = Api::new("pets").method("GET", "/mock", mock("200", "mock")).method("ANY", "/{proxy+}", proxied);
@@ -50,6 +52,13 @@ pub(crate) fn board(backend: SocketAddr) -> Arc<Board> {
 /// Starts a node with the standard test API, which proxies to `backend`.
 pub(crate) async fn node(settings: Settings, backend: SocketAddr) -> DataNode {
     DataNode::start_with(settings, board(backend)).await.unwrap()
+}
+
+/// Like [`node`], but the backend receives uploads as they arrive, so it can respond before they are complete.
+pub(crate) async fn streaming_node(backend: SocketAddr) -> DataNode {
+    let request_transfer_mode = Some("STREAM".to_owned());
+    let proxied = Integration { request_transfer_mode, ..proxy(&format!("http://{backend}/base/{{proxy}}")) };
+    DataNode::start_with(settings(), board_with(proxied)).await.unwrap()
 }
 
 /// A backend that echoes each request's head and body. A path ending in `/held` stalls until `release` is called.

@@ -96,7 +96,7 @@ async fn each_request_is_a_span_with_one_for_each_phase_that_it_reached() {
         ("/dev/mock", 8),
         ("/dev/none", 1),
         ("/dev/to/7", 8),
-        ("/dev/to/held", 7),
+        ("/dev/to/held", 8),
     ];
     assert_eq!(found, expected, "an unsampled request has none");
     assert!(journeys.values().all(|(_, phases)| all.starts_with(phases)), "in the order of the journey");
