@@ -238,7 +238,7 @@ pub struct Settings {
 
     /// Total memory for buffering request and response bodies for mapping templates, validation and content conversion,
     /// including the transformed bodies; 32MiB to 1024GiB. When this memory is full, a request that needs it fails with
-    /// 503, or with 504 if it is the backend's response that does not fit.
+    /// 503, or with 504 if it is the backend's response that does not fit. Other uploads use at most three eighths of it, and then stream.
     #[arg(long, env = "SLUICE_LIMITS__HELD_BODIES", value_name = "BYTES", default_value = "512MiB",
           value_parser = bytes_within(HELD_BODIES))]
     pub limits_held_bodies: u64,

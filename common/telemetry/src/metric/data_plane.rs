@@ -201,11 +201,11 @@ pub const UPLOADS_STREAMED: Metric = metric(
     "request bodies that were streamed to their backend because buffering them would have exceeded a limit",
     &[KIND],
 );
-/// Counts retries of backend calls. A call is retried after a pooled connection closes, or to try another VPC link target.
+/// Counts retries of backend calls. A call is retried after a pooled connection closes, or to try another target or address.
 pub const UPSTREAM_RETRIES: Metric = metric(
     "sluice_upstream_retries_total",
     Unit::Count,
-    "backend calls retried because a pooled connection was closed, or on another target of a VPC link",
+    "backend calls retried because a pooled connection was closed, or on another target or address",
     &[],
 );
 /// Failed DNS lookups of VPC link targets.

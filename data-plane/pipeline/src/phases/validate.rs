@@ -1,8 +1,8 @@
 //! Validate: decompresses the body and applies the method's request validator.
 //!
 //! AWS, "Request validation for REST APIs": required parameters come first, and all missing ones are reported together;
-//! then the body is checked against the model for its content type. Without a validator this costs one comparison and
-//! the body streams. A validated body is buffered, up to [`limits::VALIDATED_BODY_BYTES_MAX`], and forwarded unchanged.
+//! then the body is checked against the model for its content type. Without a validator this costs one comparison.
+//! A validated body is buffered, up to [`limits::VALIDATED_BODY_BYTES_MAX`], and forwarded unchanged.
 
 use std::rc::Rc;
 
