@@ -75,6 +75,21 @@ sluice_promtool() {
     export PATH="$PATH:$directory/usr/bin"
 }
 
+# Installs a Debian package that contains a server and appends its programs to PATH. The package is only unpacked, under SLUICE_CACHE,
+# because installing it would start the server. Further arguments are the libraries that it needs.
+sluice_unpacked_server() {
+    local package=$1 directory="$SLUICE_CACHE/tools/$1"
+    shift
+    PATH="$PATH:/usr/sbin"
+    command -v "$package" >/dev/null 2>&1 && return
+    sluice_install_packages "$@" || return 1
+    if [ ! -x "$directory/usr/sbin/$package" ]; then
+        mkdir -p "$directory"
+        (cd "$directory" && apt-get download -qq "$package" 2>/dev/null && dpkg -x ./*.deb . && rm ./*.deb) || return 1
+    fi
+    export PATH="$PATH:$directory/usr/sbin"
+}
+
 # Installs conda-forge packages if conda or one of its replacements is available, and prints their directory.
 sluice_conda_forge() {
     local directory conda
@@ -204,6 +219,9 @@ sluice_client_tools() {
     sluice_pip chalice==1.34.0 botocore==1.45.8 || true
     sluice_pip mcp==2.4.1 pydantic==2.14.4 || true
     sluice_npm @modelcontextprotocol/client@2.6.0 @modelcontextprotocol/sdk@1.32.3 || true
+    # Real backends, and the proxy that Sluice is compared with.
+    sluice_pip django==5.2.20 gunicorn==27.0.1 || true
+    sluice_unpacked_server nginx libpcre2-8-0 libssl3 || true
     sluice_moto
 }
 
@@ -221,6 +239,8 @@ sluice_slow_tools() {
     sluice_helm || command -v helm >/dev/null 2>&1 || sluice_pip helm-python-sdk==0.2.2 || true
     if sluice_npm aws-cdk@2.1149.0 aws-cdk-lib@2.278.0 constructs@10.8.1; then export CDK_CLI="$npm_programs/cdk"; fi
     if sluice_npm osls@4.3.1; then export OSLS_CLI="$npm_programs/osls"; fi
+    # Real backends. None of these packages starts a server.
+    sluice_install_packages uwsgi-core uwsgi-plugin-python3 apache2-bin libapache2-mod-php8.2 libtomcat10-embed-java golang-go || true
     sluice_pip awscurl==0.44 || true
     sluice_npm dynalite@4.0.0 oidc-provider@9.16.1 || true
     command -v certutil >/dev/null 2>&1 || sluice_install_packages libnss3-tools || true
