@@ -21,7 +21,7 @@ NOT_SETTINGS = {
     "it defines a backend that AWS's API cannot create": "aggregation directory credential",
 }
 OF_METHOD = {"protection": {"maxInFlight": 50}, "cacheStaleIfErrorSeconds": 60}
-OF_PROXY = {"webSocketPassthrough": True, "backendProtocol": "HTTP1"}
+OF_PROXY = {"webSocketPassthrough": True, "backendProtocol": "HTTP1", "requestTransferMode": "BUFFERED"}
 # By the kind of a file and the message in it: the path and a value of each setting.
 SETTINGS = {
     ("RestApi", "Stage"): {

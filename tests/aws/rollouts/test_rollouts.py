@@ -60,6 +60,23 @@ def test_a_failing_canary_is_rolled_back_with_its_figures(cluster, api_id, serve
     assert f"canary: {rollout['canary']['requests']} requests" in entry
 
 
+def test_a_canary_whose_responses_are_cut_short_is_rolled_back_and_explained(cluster, api_id):
+    cluster.cli("stage", "set", api_id, "prod", "accessLogSettings/format=$context.requestId $context.status $context.path")
+    with with_traffic(cluster, api_id):
+        cluster.cli("api", "deploy", api_id, "--stage", "prod", "--rollout", "50", "--variable", "v=cut", *QUICK)
+        rollout = wait_for_state(cluster.cli, api_id, "ROLLED_BACK")["rollout"]
+    assert rollout["canary"]["errors"] == rollout["canary"]["requests"] >= 20
+
+    [group] = cluster.cli("logs", "errors", api_id)["items"]
+    assert (group["status"], group["count"] >= 20) == (502, True)
+    assert "cut short after its status 200: connection closed before the end of the body" in group["reason"]
+
+    def is_logged_as_a_server_error_with_the_status_that_was_sent():
+        assert " 200 /prod/pets" in cluster.run("logs", "query", api_id, "--status", "5xx").stdout
+
+    eventually(is_logged_as_a_server_error_with_the_status_that_was_sent)
+
+
 def test_a_deployment_through_aws_is_promoted_after_its_steps(cluster, apigateway, api_id, server):
     policy = ["automatic=true", "steps=40,60", "stepSeconds=10", "minRequests=20", "latencyMarginMs=5000"]
     old = cluster.cli("stage", "set", api_id, "prod", *(f"rolloutPolicy/{field}" for field in policy))["deploymentId"]

@@ -19,7 +19,10 @@ QUICK = ("--step", "10s", "--min-requests", "20", "--latency-margin-ms", "5000")
 
 @contextlib.contextmanager
 def start_server():
-    """Responds to GET /bad with 500 and to other paths with the path. Appends each correctly signed POST to `events`."""
+    """Responds to GET /bad with 500, to GET /cut with half a body, and to other paths with the path.
+
+    Appends each correctly signed POST to `events`.
+    """
 
     class Handler(BaseHTTPRequestHandler):
         def do_GET(self):
@@ -34,7 +37,7 @@ def start_server():
 
         def respond(self, status, body):
             self.send_response(status)
-            self.send_header("Content-Length", str(len(body)))
+            self.send_header("Content-Length", str(len(body) * (2 if self.path == "/cut" else 1)))
             self.end_headers()
             self.wfile.write(body)
 
