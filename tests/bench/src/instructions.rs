@@ -61,6 +61,7 @@ pub(crate) async fn run() -> Result<()> {
     let json = ["content-type: application/json".to_owned()];
     let post = |route| Asked { route, headers: &json, body: Some(&body), flags: &[] };
     let passed = per_request(&rig, &post("/passed")).await?;
+    println!("{:<58} {passed:>10.0}", "user instructions per proxied POST of 1 KB");
     let mapped = per_request(&rig, &post("/mapped")).await?;
     println!(
         "{:<58} {:>10.0}          goal <= 40000",
