@@ -240,7 +240,7 @@ sluice_slow_tools() {
     if sluice_npm aws-cdk@2.1149.0 aws-cdk-lib@2.278.0 constructs@10.8.1; then export CDK_CLI="$npm_programs/cdk"; fi
     if sluice_npm osls@4.3.1; then export OSLS_CLI="$npm_programs/osls"; fi
     # Real backends. None of these packages starts a server.
-    sluice_install_packages uwsgi-core uwsgi-plugin-python3 apache2-bin libapache2-mod-php8.2 libtomcat10-embed-java golang-go || true
+    sluice_install_packages uwsgi-core uwsgi-plugin-python3 apache2-bin libapache2-mod-php8.2 libtomcat10-embed-java libtomcat10-java golang-go || true
     sluice_pip awscurl==0.44 || true
     sluice_npm dynalite@4.0.0 oidc-provider@9.16.1 || true
     command -v certutil >/dev/null 2>&1 || sluice_install_packages libnss3-tools || true

@@ -79,7 +79,7 @@ def nginx_command(directory, servers):
 
 
 def nginx(directory, port):
-    """nginx serves the file, and passes the rest to uWSGI over its own protocol."""
+    """nginx serves the file and the early response, and passes the rest to uWSGI over its own protocol."""
     variables = {"REQUEST_METHOD": "request_method", "PATH_INFO": "uri", "QUERY_STRING": "args", "CONTENT_LENGTH": "content_length"}
     variables |= {"SERVER_PROTOCOL": "server_protocol", "SERVER_NAME": "host", "SERVER_PORT": "server_port"}
     parameters = "".join(f"uwsgi_param {name} ${variable};" for name, variable in variables.items())
@@ -87,6 +87,7 @@ def nginx(directory, port):
     server = f"""server {{
         listen 127.0.0.1:{port}; keepalive_timeout {KEEP_ALIVE_SECONDS};
         location = /file {{ root .; }}
+        location = /early {{ return 413 "too large"; }}
         location / {{ uwsgi_pass 127.0.0.1:{uwsgi_port}; uwsgi_buffering off; {parameters} }}
     }}"""
     return [nginx_command(directory, server), *uwsgi(directory, uwsgi_port, "--socket")]
@@ -120,7 +121,7 @@ def apache(directory, port):
 
 def tomcat(_directory, port):
     jars = [Path("/usr/share/java", f"tomcat10-{name}.jar") for name in ("embed-core", "annotations-api")]
-    require("Tomcat", jars[0].exists())
+    require("Tomcat", all(jar.exists() for jar in jars))
     return [[program("java"), "-cp", ":".join(map(str, jars)), "App.java", str(port)]]
 
 
