@@ -5,6 +5,9 @@
 //!
 //! Byte order is preserved and at most [`KEPT_BYTES`] are buffered. The caller must call [`WriteBuffer::poll_settle`]
 //! after every poll of the connection. HTTP/1 needs no buffer, because hyper writes a response at once.
+//!
+//! hyper learns of a write error only after it has read everything that the client sent before it left, so that no complete request is
+//! lost. Until then, writes are discarded.
 
 use std::{
     cell::RefCell,
@@ -66,15 +69,27 @@ impl<S: AsyncWrite + Unpin> WriteBuffer<S> {
         if shared.is_flushed {
             return;
         }
-        if let Poll::Ready(Err(error)) = shared.poll_flush(cx) {
-            // hyper receives the error on its next read or write.
-            shared.failure = Some(error);
-            cx.waker().wake_by_ref();
-        }
+        let _ = shared.poll_discarding(cx, (), Shared::poll_flush);
     }
 }
 
 impl<S: AsyncWrite + Unpin> Shared<S> {
+    /// Polls `write`. If it fails, or an earlier one has, returns `discarded` instead.
+    fn poll_discarding<T>(
+        &mut self,
+        cx: &mut Context<'_>,
+        discarded: T,
+        write: impl FnOnce(&mut Self, &mut Context<'_>) -> Poll<io::Result<T>>,
+    ) -> Poll<io::Result<T>> {
+        if self.failure.is_none() {
+            match ready!(write(self, cx)) {
+                Ok(written) => return Poll::Ready(Ok(written)),
+                Err(error) => self.failure = Some(error),
+            }
+        }
+        Poll::Ready(Ok(discarded))
+    }
+
     fn poll_send(&mut self, cx: &mut Context<'_>) -> Poll<io::Result<()>> {
         while self.sent < self.kept.len() {
             match ready!(Pin::new(&mut self.stream).poll_write(cx, &self.kept[self.sent..]))? {
@@ -95,10 +110,16 @@ impl<S: AsyncWrite + Unpin> Shared<S> {
     }
 
     fn poll_write(&mut self, cx: &mut Context<'_>, bufs: &[IoSlice<'_>]) -> Poll<io::Result<usize>> {
-        if let Some(failure) = self.failure.take() {
-            return Poll::Ready(Err(failure));
-        }
         let count = bufs.iter().map(|buf| buf.len()).sum::<usize>();
+        self.poll_discarding(cx, count, |shared, cx| shared.poll_buffer_or_send(cx, bufs, count))
+    }
+
+    fn poll_buffer_or_send(
+        &mut self,
+        cx: &mut Context<'_>,
+        bufs: &[IoSlice<'_>],
+        count: usize,
+    ) -> Poll<io::Result<usize>> {
         if count >= LARGE_BYTES || self.kept.len() + count > KEPT_BYTES {
             ready!(self.poll_send(cx))?;
         }
@@ -114,16 +135,17 @@ impl<S: AsyncWrite + Unpin> Shared<S> {
 impl<S: AsyncRead + Unpin> AsyncRead for WriteBuffer<S> {
     fn poll_read(self: Pin<&mut Self>, cx: &mut Context<'_>, buf: &mut ReadBuf<'_>) -> Poll<io::Result<()>> {
         let shared = &mut *self.0.borrow_mut();
-        if let Some(failure) = shared.failure.take() {
-            return Poll::Ready(Err(failure));
+        if shared.has_ended {
+            return Poll::Ready(shared.failure.take().map_or(Ok(()), Err));
         }
         let before = buf.filled().len();
         let result = ready!(Pin::new(&mut shared.stream).poll_read(cx, buf));
-        if buf.filled().len() > before || std::mem::replace(&mut shared.has_ended, true) {
+        if buf.filled().len() > before {
             return Poll::Ready(result);
         }
         // hyper drops the requests that it reads together with the end of their connection, so let them start first.
-        shared.failure = result.err();
+        shared.has_ended = true;
+        shared.failure = result.err().or(shared.failure.take());
         let _ = pin!(yield_now()).poll(cx);
         Poll::Pending
     }
@@ -149,7 +171,7 @@ impl<S: AsyncWrite + Unpin> AsyncWrite for WriteBuffer<S> {
     /// Does not flush the buffered data; `poll_settle` does that.
     fn poll_flush(self: Pin<&mut Self>, cx: &mut Context<'_>) -> Poll<io::Result<()>> {
         let shared = &mut *self.0.borrow_mut();
-        if shared.kept.is_empty() { shared.poll_flush(cx) } else { Poll::Ready(Ok(())) }
+        if shared.kept.is_empty() { shared.poll_discarding(cx, (), Shared::poll_flush) } else { Poll::Ready(Ok(())) }
     }
 
     fn poll_shutdown(self: Pin<&mut Self>, cx: &mut Context<'_>) -> Poll<io::Result<()>> {
