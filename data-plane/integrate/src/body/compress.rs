@@ -23,6 +23,8 @@ pub struct Deflating {
     /// Bytes received but not yet compressed.
     input: Bytes,
     trailers: Option<HeaderMap>,
+    /// The error of `body`, while the data before it is flushed.
+    fault: Option<Fault>,
     next: Next,
     /// Whether the compressor has consumed input that it has not flushed.
     needs_flush: bool,
@@ -52,6 +54,7 @@ impl Body {
                 compressor: coding.applied(),
                 input: Bytes::new(),
                 trailers: None,
+                fault: None,
                 next: Next::Take,
                 needs_flush: false,
                 must_yield: false,
@@ -81,8 +84,15 @@ impl Deflating {
                 return Poll::Pending;
             }
             if self.next == Next::Take && self.input.is_empty() {
+                if let Some(fault) = self.fault.take() {
+                    return Poll::Ready(Some(Err(fault)));
+                }
                 match Pin::new(&mut self.body).poll_frame(cx) {
-                    Poll::Ready(Some(frame)) => match frame?.into_data() {
+                    Poll::Ready(Some(Err(fault))) => {
+                        self.fault = Some(fault);
+                        self.next = Next::Flush;
+                    }
+                    Poll::Ready(Some(Ok(frame))) => match frame.into_data() {
                         Ok(data) => self.input = data,
                         Err(frame) => self.trailers = frame.into_trailers().ok(),
                     },
@@ -131,5 +141,28 @@ impl Deflating {
             _ => {}
         }
         Ok(piece)
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use std::io::Read as _;
+
+    use futures_util::stream;
+    use http_body_util::{BodyExt as _, StreamBody};
+
+    use super::*;
+
+    #[tokio::test]
+    async fn the_data_before_an_error_can_be_decompressed() {
+        let frames = [Ok(Frame::data(Bytes::from_static(b"part"))), Err(Fault::new(FaultKind::Reset, "cut"))];
+        let mut body = Body::boxed(StreamBody::new(stream::iter(frames))).compressed(Coding::Gzip);
+        let mut compressed = Vec::new();
+        while let Ok(frame) = body.frame().await.expect("the body must end with its error") {
+            compressed.extend(frame.into_data().unwrap());
+        }
+        let mut part = [0; 4];
+        flate2::read::GzDecoder::new(&compressed[..]).read_exact(&mut part).unwrap();
+        assert_eq!(&part, b"part");
     }
 }
