@@ -240,6 +240,11 @@ async fn answer(
             Box::pin(session.portals.serve(client, &visit, &mut parts, (body, receiving))).await
         }
     };
+    if departure.has_happened() && version != Version::HTTP_2 && response.body().is_for_departed_client() {
+        // The call was cancelled. If the client still reads, it must not get an error status for a valid request.
+        session.watch.tell(Order::Drop);
+        return std::future::pending().await;
+    }
     // A streamed body may occupy the thread's read buffer. Sending it at once frees that buffer for the next response.
     if version != Version::HTTP_2 && !response.body().is_streamed() {
         batch_sends().await;

@@ -8,7 +8,9 @@ use sluice_data::{DataNode, Settings};
 use sluice_proto::model::{BackendProtection, Integration, MethodSetting};
 
 use crate::fixture::proxy;
-use crate::rig::frames::{DATA, END_HEADERS, END_STREAM, HEADERS, PING, POST, RST_STREAM, Wire, block, encoded};
+use crate::rig::frames::{
+    DATA, END_HEADERS, END_STREAM, HEADERS, PING, POST, PREFACE, RST_STREAM, SETTINGS, Wire, block, encoded,
+};
 use crate::rig::recorder::Recorder;
 use crate::rig::script::read_head;
 use crate::rig::{Client, PATIENCE, blocking, get, node_with, requests, settings, upload_head, wait_until};
@@ -54,7 +56,7 @@ fn round_trip(wire: &mut Wire) {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn every_post_reaches_the_backend_although_its_client_leaves_at_once() {
-    let ways: [(&str, PostAndLeave); 4] = [
+    let ways: [(&str, PostAndLeave); 5] = [
         ("close", |address| {
             Client::connect(address).send(&(upload_head("POST", "Content-Length: 4") + "body"));
         }),
@@ -67,6 +69,11 @@ async fn every_post_reaches_the_backend_although_its_client_leaves_at_once() {
             let mut wire = Wire::connect(address);
             round_trip(&mut wire);
             wire.send_bytes(&post(1));
+        }),
+        ("HTTP/2, reset before the server's first write", |address| {
+            let mut client = Client::connect(address);
+            client.send_bytes(&[PREFACE, &encoded(SETTINGS, 0, 0, &[]), &post(1)].concat());
+            client.reset();
         }),
         ("HTTP/2, cancel", |address| {
             let mut wire = Wire::connect(address);
@@ -153,8 +160,11 @@ async fn a_streaming_integration_gets_the_request_and_is_cancelled_before_it_res
     let node = node_with(settings(), integration, MethodSetting::default()).await;
     let (address, operations) = (node.http(), node.operations());
     blocking(move || {
-        Client::connect(address).send(&get("/x"));
+        let mut client = Client::connect(address);
+        client.send(&get("/x"));
+        client.half_close();
         assert_eq!(accept(&backend).read(&mut [0]).unwrap(), 0, "the backend connection closes");
+        assert!(client.is_closed(), "the request was valid, so no status would be true");
         wait_until("it counts as a disconnect", || requests(operations, "hung_up") == 1);
     })
     .await;

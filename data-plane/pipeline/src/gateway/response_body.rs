@@ -36,6 +36,11 @@ impl ResponseBody {
         matches!(self.body, Body::Streaming(_))
     }
 
+    /// Returns whether the request ended because its client had left, so that the response is only a placeholder.
+    pub fn is_for_departed_client(&self) -> bool {
+        self.completion.as_ref().is_some_and(|completion| completion.0.status().is_none())
+    }
+
     /// Drops the content, and counts the request as one whose client disconnected before the response.
     pub fn discard(&mut self) {
         self.body = Body::Empty;
