@@ -124,10 +124,12 @@ def test_a_required_call_fails_the_request_and_an_optional_one_is_null(cluster, 
     assert (missing.status, missing.body, api.get("/late").status) == (404, b"no such user", 504)
 
 
-def test_calls_are_cancelled_by_a_failure_and_by_a_disconnect(cluster, backend):
+def test_calls_are_cancelled_by_a_failure_and_not_by_a_disconnect(cluster, backend):
     backend.barriers["both"] = threading.Barrier(2)
     failing = aggregate(call("slow", backend.url(meet="both", hang=1)), call("bad", backend.url(meet="both", status=500)))
-    api = Api.rest(cluster, {"/failing": failing, "/waiting": aggregate(call("a", backend.url(hang=1)), call("b", backend.url(hang=1)))})
+    backend.barriers["left"] = threading.Barrier(2)
+    waiting = aggregate(call("a", backend.url(meet="left")), call("b", backend.url()), mode="SEQUENTIAL")
+    api = Api.rest(cluster, {"/failing": failing, "/waiting": waiting})
 
     def counts(requests, abandoned):
         assert (len(backend.requests), len(backend.abandoned)) == (requests, abandoned)
@@ -137,8 +139,9 @@ def test_calls_are_cancelled_by_a_failure_and_by_a_disconnect(cluster, backend):
     host, port = api.address.split(":")
     with socket.create_connection((host, int(port))) as client:
         client.sendall(f"GET /prod/waiting HTTP/1.1\r\nHost: {api.host}\r\n\r\n".encode())
-        eventually(lambda: counts(4, 1))
-    eventually(lambda: counts(4, 3), timeout=10)
+        eventually(lambda: counts(3, 1))
+    backend.barriers["left"].wait(10)
+    eventually(lambda: counts(4, 1), timeout=10)
 
 
 def test_templates_run_after_the_cache_and_partial_results_are_not_cached(cluster, backend):

@@ -73,7 +73,7 @@ def test_the_in_flight_limit_queues_and_then_rejects_on_each_node(cluster, backe
 
 
 @pytest.mark.parametrize("action", ["hold", "stream"])
-def test_a_permit_lasts_until_the_response_ends_or_the_client_disconnects(cluster, backend, action):
+def test_a_permit_lasts_until_the_call_ends_and_only_a_begun_response_ends_with_its_client(cluster, backend, action):
     api = rest_api(cluster, {"GET /a": proxy(backend.url)}, "*/*/protection/maxInFlight=1", "*/*/protection/queueTimeoutMillis=30000")
     backend.action = action
     with api.start_request() as first:
@@ -83,12 +83,14 @@ def test_a_permit_lasts_until_the_response_ends_or_the_client_disconnects(cluste
         with api.start_request():
             api.expect_load(1, 1)
             assert api.call().status == 503
-        api.expect_load(1, 0)
-    api.expect_load(0, 0)
-    with api.start_request():
-        backend.expect_calls(2)
+        assert api.call().status == 503
+        api.expect_load(1, 1)
+    if action == "hold":
+        assert api.call().status == 503
         backend.release.set()
-        api.expect_load(0, 0)
+    # The queued request gets its turn, although its client has left too.
+    backend.expect_calls(2)
+    api.expect_load(0, 0)
 
 
 def test_the_breaker_opens_on_consecutive_failures_until_the_backend_changes(cluster, backend):
@@ -164,13 +166,15 @@ def test_the_breaker_covers_functions_mapped_integrations_and_aggregates(cluster
 
 def test_only_idempotent_requests_are_retried_on_the_chosen_statuses(cluster, backend):
     methods = {"ANY /a": proxy(backend.url, "ANY"), "GET /post": proxy(backend.url, "POST")}
+    methods["PUT /streamed"] = proxy(backend.url, "PUT", requestTransferMode="STREAM")
     api = rest_api(cluster, methods, "*/*/protection/retries=2", "*/*/protection/retryStatuses=429,503", "*/*/protection/retriesPerSecond=99")
     for method, path, body, script, expected in [
         ("GET", "/a", b"", [503, "reset", 200], 200),
         ("GET", "/a", b"", [429, 503, 503], 503),
         ("GET", "/a", b"", [502], 502),
-        ("PUT", "/a", b"x" * 100_000, [503, 201], 201),
-        ("PUT", "/a", b"x" * 1_100_000, [503], 503),
+        ("PUT", "/a", b"x" * 1_100_000, [503, 201], 201),
+        ("PUT", "/streamed", b"x" * 100_000, [503, 201], 201),
+        ("PUT", "/streamed", b"x" * 1_100_000, [503], 503),
         ("POST", "/a", b"", [503], 503),
         ("GET", "/post", b"", [503], 503),
     ]:
@@ -179,7 +183,7 @@ def test_only_idempotent_requests_are_retried_on_the_chosen_statuses(cluster, ba
         assert backend.bodies == [body] * len(script)
     backend.script, backend.headers = [503], {"Retry-After": "5"}
     assert api.call().status == 503
-    assert (api.count("retried"), api.error_count(200, "was retried"), api.error_count(503, "was retried")) == (5, 1, 1)
+    assert (api.count("retried"), api.error_count(200, "was retried"), api.error_count(503, "was retried")) == (6, 1, 1)
 
 
 def test_retries_stop_at_the_budget(cluster, backend):
