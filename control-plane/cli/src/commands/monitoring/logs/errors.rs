@@ -23,7 +23,7 @@ pub(crate) struct Errors {
     /// Show only errors of this stage
     #[arg(long, value_parser = stage_name, value_name = "STAGE")]
     stage: Option<String>,
-    /// Show only errors with this status, such as 404 or 5xx; `hung-up` selects clients that disconnected during an upload
+    /// Show only errors with this status, such as 404 or 5xx; `hung-up` selects clients that disconnected during an upload or before a stream
     #[arg(long, value_parser = status::parse, value_name = "STATUS")]
     status: Option<Statuses>,
     #[command(flatten)]
