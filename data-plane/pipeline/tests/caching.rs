@@ -14,7 +14,7 @@ use tokio::net::{TcpListener, TcpStream};
 
 /// Starts a backend that responds with the status and header named in the path, and with its response count as the body.
 ///
-/// The request header `x-more` appends that many bytes, without a `Content-Length`. `x-cut` truncates the first response. When invoked as a
+/// The request header `x-more` appends that many bytes, and makes the response chunked. `x-cut` truncates the first response. When invoked as a
 /// function, the backend varies by `Origin` and marks its response as compressed.
 async fn backend() -> SocketAddr {
     let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
@@ -53,6 +53,9 @@ async fn answer(mut socket: TcpStream, number: usize) -> std::io::Result<()> {
     if more.is_none() {
         let missing = usize::from(header == "x-cut=1" && number == 1);
         head += &format!("Content-Length: {}\r\n", body.len() + missing);
+    } else {
+        head += "Transfer-Encoding: chunked\r\n";
+        body = format!("{:x}\r\n{body}\r\n0\r\n\r\n", body.len());
     }
     socket.write_all((head + "\r\n" + &body).as_bytes()).await
 }
