@@ -7,6 +7,7 @@ import resource
 import selectors
 import socket
 import ssl
+import subprocess
 import threading
 import urllib.parse
 from http.client import HTTPResponse
@@ -26,6 +27,18 @@ exports.handler = async (event) => {
   if (event.body) bodies.push(event.body)
   return { statusCode: 200, body: JSON.stringify(bodies) }
 }
+"""
+# Responds at once, and then prints how the upload ends. The query selects whether the response has a length.
+EARLY_HTTP2_BACKEND = """
+const server = require('node:http2').createServer()
+server.on('stream', (stream, headers) => {
+  let received = 0
+  stream.respond(headers[':path'].endsWith('?length') ? { 'content-length': 2 } : {})
+  stream.write('hi', () => setTimeout(() => stream.end(), 10))
+  stream.on('error', () => {}).on('data', (chunk) => { received += chunk.length })
+  stream.on('close', () => console.log(received, stream.rstCode))
+})
+server.listen(0, '127.0.0.1', () => console.log(server.address().port))
 """
 
 
@@ -52,6 +65,19 @@ def test_a_function_that_is_still_starting_gets_the_request_of_a_client_that_has
         assert cluster.invoke(api_id, "/prod/pets/7").json() == ["event"]
 
     eventually(has_arrived)
+
+
+@pytest.mark.parametrize("query", ["", "?length"])
+def test_an_http2_backend_that_responds_early_gets_the_rest_of_the_upload(cluster, query):
+    with subprocess.Popen(["node", "-e", EARLY_HTTP2_BACKEND], stdout=subprocess.PIPE, text=True) as backend:
+        try:
+            url = f"http://127.0.0.1:{int(backend.stdout.readline())}"
+            api = rest_api(cluster, {"POST /a": proxy(url, "POST", backendProtocol="HTTP2")})
+            for length in (400_000, 3_000_000):
+                assert api.call("/a" + query, method="POST", body=b"x" * length).body == b"hi"
+                assert backend.stdout.readline() == f"{length} 0\n"
+        finally:
+            backend.kill()
 
 
 def test_a_members_backend_gets_lengths_over_tls_also_after_a_change_of_leader(production, tmp_path):

@@ -1,6 +1,6 @@
-//! Drains the unread part of an HTTP/2 request body.
+//! Drains the unread part of an HTTP/2 body.
 //!
-//! Dropping the body early resets the stream after the response. RFC 9113, section 8.1 allows this with `NO_ERROR`, but many clients then
+//! Dropping a request body early resets the stream after the response. RFC 9113, section 8.1 allows this with `NO_ERROR`, but many clients then
 //! lose the response: they drop unread data, or report their failed write as a failed request. Draining the body, within the stream's
 //! flow-control window, avoids the reset unless the client stalls or takes too long.
 //!

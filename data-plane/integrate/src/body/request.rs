@@ -317,7 +317,7 @@ impl RequestBody {
         else {
             return self.poll_data(cx).map_ok(Frame::data);
         };
-        let Some(frame) = ready!(Pin::new(incoming).poll_frame(cx)) else { return Poll::Ready(None) };
+        let Some(frame) = ready!(poll_incoming(incoming, cx)) else { return Poll::Ready(None) };
         let frame = frame.map_err(|error| unread(&error))?;
         let length = frame.data_ref().map_or(0, Bytes::len) as u64;
         received.iter().for_each(|received| received.set(received.get() + length));
@@ -340,7 +340,7 @@ impl RequestBody {
             _ => return Poll::Ready(None),
         };
         loop {
-            let Some(frame) = ready!(Pin::new(&mut *incoming).poll_frame(cx)) else {
+            let Some(frame) = ready!(poll_incoming(incoming, cx)) else {
                 return Poll::Ready(None);
             };
             let Ok(data) = frame.map_err(|error| unread(&error))?.into_data() else { continue };
@@ -359,6 +359,16 @@ impl RequestBody {
             return Poll::Ready(Some(Ok(data)));
         }
     }
+}
+
+/// Polls the client's body for its next frame.
+fn poll_incoming(incoming: &mut Incoming, cx: &mut Context<'_>) -> Poll<Option<hyper::Result<Frame<Bytes>>>> {
+    // If the response was complete before the request, hyper does not signal the end of an HTTP/1 body that has a length. It reports an
+    // error when the connection closes instead.
+    if incoming.is_end_stream() {
+        return Poll::Ready(None);
+    }
+    Pin::new(incoming).poll_frame(cx)
 }
 
 /// Converts an error from reading the client's body into a fault: invalid framing or a disconnect.

@@ -20,6 +20,7 @@ use tokio::time::{Instant, Sleep, sleep_until};
 
 use super::pool::Lease;
 use super::replay::ReplayBody;
+use crate::body::discard::discard;
 use crate::body::request::RequestBody;
 use crate::body::response::Body;
 use crate::fault::{Fault, FaultKind};
@@ -192,11 +193,12 @@ pub(crate) fn response_body(incoming: Incoming, duplex: Duplex, lease: Lease, id
         return Body::Empty;
     }
     let idle = Box::pin(sleep_until(Instant::now() + idle_timeout));
-    Body::boxed(DownloadBody { incoming, duplex, lease, idle_timeout, idle })
+    Body::boxed(DownloadBody { incoming: Some(incoming), duplex, lease, idle_timeout, idle })
 }
 
 struct DownloadBody {
-    incoming: Incoming,
+    /// Always `Some` until the body is dropped.
+    incoming: Option<Incoming>,
     duplex: Duplex,
     lease: Lease,
     idle_timeout: Duration,
@@ -223,12 +225,13 @@ impl http_body::Body for DownloadBody {
 
     fn poll_frame(self: Pin<&mut Self>, cx: &mut Context<'_>) -> Poll<Option<Result<Frame<Bytes>, Fault>>> {
         let this = self.get_mut();
-        let fault = match Pin::new(&mut this.incoming).poll_frame(cx) {
+        let Some(incoming) = &mut this.incoming else { return Poll::Ready(None) };
+        let fault = match Pin::new(incoming).poll_frame(cx) {
             Poll::Pending => ready!(this.poll_idle(cx)),
             Poll::Ready(Some(Err(error))) => this.duplex.fault(&error),
             Poll::Ready(Some(Ok(frame))) => {
                 this.duplex.shared.last_active.set(Instant::now());
-                if frame.is_trailers() || this.incoming.is_end_stream() {
+                if frame.is_trailers() || this.is_end_stream() {
                     this.duplex.complete_response();
                 }
                 return Poll::Ready(Some(Ok(frame)));
@@ -243,11 +246,24 @@ impl http_body::Body for DownloadBody {
     }
 
     fn is_end_stream(&self) -> bool {
-        self.incoming.is_end_stream()
+        self.incoming.as_ref().is_none_or(Incoming::is_end_stream)
     }
 
     fn size_hint(&self) -> SizeHint {
-        self.incoming.size_hint()
+        self.incoming.as_ref().map_or_else(SizeHint::new, Incoming::size_hint)
+    }
+}
+
+impl Drop for DownloadBody {
+    fn drop(&mut self) {
+        // A response is complete at its declared length, which can come before the end of its stream. A reset would discard the upload.
+        let has_upload = self.duplex.shared.length != Some(0);
+        if has_upload && let Some(incoming) = self.incoming.take_if(|body| body.size_hint().exact() == Some(0)) {
+            self.duplex.complete_response();
+            if !incoming.is_end_stream() {
+                discard(incoming, None);
+            }
+        }
     }
 }
 
