@@ -104,9 +104,10 @@ class WafCluster:
         rules = [{"Name": name, "Priority": index, "Statement": statement, **members} for index, (name, statement, members) in enumerate(rules)]
         return self.apply("WebAcl", unique("acl"), {"defaultAction": {"Allow": {}}, "rules": rules, **spec})
 
-    def http_api(self, web_acl=None, stage=None, **spec):
+    def http_api(self, web_acl=None, stage=None, integration_settings=None, **spec):
         """Deploys an HTTP API that proxies everything to the echo backend."""
         integration = {"integrationType": "HTTP_PROXY", "integrationUri": f"http://127.0.0.1:{self.backend.server_port}"}
+        integration |= integration_settings or {}
         stages = {"prod": {"autoDeploy": True, **({"webAclArn": web_acl} if web_acl else {}), **(stage or {})}}
         name = self.apply("HttpApi", unique("api"), {"routes": {"$default": {"integration": integration}}, "stages": stages, **spec})
         return Api(self, self.control.cli("api", "get", name)["id"])

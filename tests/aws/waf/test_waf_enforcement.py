@@ -90,8 +90,10 @@ def test_custom_responses_and_inserted_headers(waf):
     assert "x-amzn-waf-tier" not in api.call("/prod/other", headers=forged).json()["headers"]
 
 
-def test_bodies_are_inspected_and_still_stream(waf):
-    api = waf.http_api(waf.web_acl(("closed", path("/prod/closed"), BLOCK), ("body", contains({"Body": {}}, "attack"), BLOCK)))
+@pytest.mark.parametrize("mode", ["BUFFERED", "STREAM"])
+def test_bodies_are_inspected_and_still_stream(waf, mode):
+    acl = waf.web_acl(("closed", path("/prod/closed"), BLOCK), ("body", contains({"Body": {}}, "attack"), BLOCK))
+    api = waf.http_api(acl, integration_settings={"requestTransferMode": mode})
     assert api.call("/prod/a", "POST", "an attack").status == 403
     assert api.call("/prod/a", "POST", iter([b"an att", b"ack"])).status == 403
     compressed = {"Content-Encoding": "gzip"}
@@ -106,7 +108,8 @@ def test_bodies_are_inspected_and_still_stream(waf):
             if target == "a":
                 waf.backend.started.clear()
                 raw.sendall(b"a" * 20_000)
-                assert waf.backend.started.wait(30), "the backend is called before the body ends"
+                if mode == "STREAM":
+                    assert waf.backend.started.wait(30), "the backend is called before the body ends"
                 raw.sendall(b"b" * 20_000)
                 assert (reader.readline(), reader.readline()) == (b"\r\n", b"HTTP/1.1 200 OK\r\n")
 
