@@ -51,7 +51,8 @@ async fn a_cut_or_stalled_response_is_a_server_error_and_opens_the_breaker() {
     ];
     let checks = cases.into_iter().enumerate().map(|(case, integration)| async move {
         let node = start(integration, breaker()).await;
-        let (address, operations) = (node.http(), node.operations());
+        let address = node.http();
+        let operations = node.operations();
         blocking(move || {
             assert_eq!([status(address), status(address), status(address)], [200, 200, 503], "case {case}");
             wait_until("they are counted", || requests(operations, "5xx") + requests(operations, "2xx") == 3);
@@ -95,7 +96,8 @@ async fn a_client_that_leaves_or_reads_slowly_causes_no_server_error() {
     let response_transfer_mode = Some("STREAM".into());
     let integration = Integration { response_transfer_mode, timeout_in_millis: Some(1_000), ..backend_at(endless) };
     let node = start(integration, breaker()).await;
-    let (address, operations) = (node.http(), node.operations());
+    let address = node.http();
+    let operations = node.operations();
     blocking(move || {
         let mut clients: Vec<_> = (0..4).map(|_| Client::connect(address)).collect();
         for client in &mut clients {

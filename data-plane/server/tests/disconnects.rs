@@ -102,7 +102,8 @@ async fn every_post_reaches_the_backend_although_its_client_leaves_at_once() {
 #[tokio::test(flavor = "multi_thread")]
 async fn a_client_that_closes_its_sending_side_gets_its_response_and_one_that_left_is_counted() {
     let (node, backend) = start(settings(), MethodSetting::default()).await;
-    let (address, operations) = (node.http(), node.operations());
+    let address = node.http();
+    let operations = node.operations();
     blocking(move || {
         let mut client = Client::connect(address);
         client.send(&get("/x"));
@@ -158,7 +159,8 @@ async fn a_streaming_integration_gets_the_request_and_is_cancelled_before_it_res
     let integration =
         Integration { response_transfer_mode: Some("STREAM".into()), ..backend_at(backend.local_addr().unwrap()) };
     let node = node_with(settings(), integration, MethodSetting::default()).await;
-    let (address, operations) = (node.http(), node.operations());
+    let address = node.http();
+    let operations = node.operations();
     blocking(move || {
         let mut client = Client::connect(address);
         client.send(&get("/x"));
@@ -193,7 +195,8 @@ async fn an_abandoned_call_counts_towards_the_limit_on_requests_in_flight() {
 async fn cancelled_streams_count_towards_the_limits_on_streams_and_connections() {
     let limited = Settings { limits_streams: 2, limits_connections: 1, cores: Some(1), ..settings() };
     let (node, backend) = start(limited, MethodSetting::default()).await;
-    let (address, operations) = (node.http(), node.operations());
+    let address = node.http();
+    let operations = node.operations();
     blocking(move || {
         let mut wire = Wire::connect(address);
         for stream in [1, 3, 5, 7] {

@@ -147,7 +147,8 @@ async fn an_upload_above_the_size_limit_streams_whole_and_is_counted() {
     let backend = Recorder::start();
     let settings = Settings { limits_body: 20 << 20, ..settings() };
     let node = node_with(settings, backend_at(backend.address), MethodSetting::default()).await;
-    let (address, operations) = (node.http(), node.operations());
+    let address = node.http();
+    let operations = node.operations();
     blocking(move || {
         let mut client = Client::connect(address);
         let length = 10 * MIB + 1;
@@ -167,7 +168,8 @@ async fn uploads_beyond_their_share_of_the_budget_stream_and_leave_room_for_chun
     let budget = 32 << 20;
     let settings = Settings { limits_held_bodies: budget, ..settings() };
     let node = node_with(settings, backend_at(backend.address), MethodSetting::default()).await;
-    let (address, operations) = (node.http(), node.operations());
+    let address = node.http();
+    let operations = node.operations();
     blocking(move || {
         let incomplete = upload_head("POST", &format!("Content-Length: {}", 4 * MIB)) + &"x".repeat(4 * MIB - 1);
         let mut clients: Vec<_> = (0..10).map(|_| Client::connect(address)).collect();

@@ -111,7 +111,8 @@ def test_a_members_backend_gets_lengths_over_tls_also_after_a_change_of_leader(p
 @contextlib.contextmanager
 def start_sink():
     """Yields the URL of a backend that reads and discards any number of uploads on one thread, and never responds."""
-    selector, stopped = selectors.DefaultSelector(), threading.Event()
+    selector = selectors.DefaultSelector()
+    stopped = threading.Event()
 
     def run():
         while not stopped.is_set():
@@ -138,7 +139,9 @@ def resident_bytes(pid):
 
 @pytest.mark.slow
 def test_a_thousand_slow_uploads_stay_within_the_budget_and_other_requests_are_served(tmp_path):
-    budget, length, piece = 512 * MIB, 5_000_000, b"x" * 50_000
+    budget = 512 * MIB
+    length = 5_000_000
+    piece = b"x" * 50_000
     hard_limit = resource.getrlimit(resource.RLIMIT_NOFILE)[1]
     resource.setrlimit(resource.RLIMIT_NOFILE, (hard_limit, hard_limit))
     with start_cluster(tmp_path / "dev.log") as cluster, start_sink() as sink, start_backend() as backend, contextlib.ExitStack() as stack:
@@ -147,7 +150,8 @@ def test_a_thousand_slow_uploads_stay_within_the_budget_and_other_requests_are_s
         for client in clients:
             client.sendall(f"POST /prod/sink HTTP/1.1\r\nHost: {api.id}.execute-api.localhost\r\nContent-Length: {length}\r\n\r\n".encode())
         resident_before = resident_bytes(cluster.pid)
-        held, resident = [], []
+        held = []
+        resident = []
         for _ in range(length // len(piece)):
             for client in clients:
                 client.sendall(piece)

@@ -117,7 +117,7 @@ pub(crate) struct Watchdog {
     needs_reset: Cell<bool>,
     /// When the lingering close began, in seconds on `clock`.
     lingering: Cell<Option<u32>>,
-    /// What is known about a client that has closed its sending side.
+    /// The half-close state of the connection.
     pub(crate) half_close: Cell<HalfClose>,
     /// Counts client activity that produces no response, such as stream resets.
     pub(crate) flood_guard: FloodGuard,
