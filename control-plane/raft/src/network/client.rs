@@ -119,6 +119,7 @@ impl PeerClient {
                 vote: Some(rpc.vote.to_message()),
                 last_log_id: rpc.last_log_id.as_ref().map(Durable::to_message),
                 leadership_transfer: rpc.leadership_transfer,
+                leadership_transfer_from: None,
             },
         );
         let reply = match kind {
