@@ -26,8 +26,8 @@ use crate::{
     error::FollowError,
     last_good::LastGood,
     limits::{
-        self, BucketRegistry, FinalSettlement, Keepalives, LeaderConnector, QuotaWatcher, RateTask, UsageReporter,
-        UsageTracker,
+        self, BucketRegistry, FinalSettlement, Keepalives, LeaderConnector, LimitTransport, QuotaWatcher, RateTask,
+        UsageReporter, UsageTracker,
     },
     meters::Meters,
     outage::Outage,
@@ -125,34 +125,9 @@ impl Follower {
     ) -> Result<Self, FollowError> {
         let followed = watch::Sender::new(None);
         let connection = followed.subscribe();
-        let (cluster_id, control) = (settings.cluster_id.clone(), settings.control.clone());
-        let folder = settings.data_dir.clone();
-        let mut follower = Self::start_over(settings, dialer.clone(), followed, metrics, ThreadMode::Own)?;
-        let (purses, needing) = BucketRegistry::new(Instant::now(), metrics);
-        let (leader, led) = watch::channel(None);
-        let quotas = QuotaWatcher::of(follower.cell(), follower.holds.clone());
-        let nearly_spent = watch::Sender::new(limits::NearlySpent::read(&folder));
-        follower.tasks.spawn(limits::save_changes(nearly_spent.subscribe(), folder.clone(), follower.stop.clone()));
-        let counting = UsageTracker::new(Arc::clone(&purses), quotas, nearly_spent.subscribe());
-        let counter = UsageReporter::new(&cluster_id, &folder, counting, needing.credits, led.clone(), metrics);
-        let (settlement, stop_sharing) = (FinalSettlement::default(), follower.stop.child_token());
-        follower.tasks.spawn(counter.run(follower.stop.clone(), settlement.clone()));
-        follower.control = Some(ControlNodes::learned(cluster_id.clone(), dialer.clone(), follower.holds.clone()));
-        let rate_task = RateTask {
-            connector: LeaderConnector::new(cluster_id, dialer, control, follower.holds.clone(), rand::random()),
-            buckets: Arc::clone(&purses),
-            refills: needing.tokens,
-            leader,
-            directory: folder,
-            status: follower.status(),
-            health: follower.health(),
-            nearly_spent,
-            keepalives: follower.keepalives(),
-            meters: limits::RateMetrics::register(metrics),
-        };
-        follower.tasks.spawn(limits::run(rate_task, stop_sharing.clone()));
-        follower.limit_tasks = Some(LimitTasks { settlement, stop_sharing });
-        (follower.purses, follower.leader) = (Some(purses), led);
+        let mut follower = Self::start_over(settings.clone(), dialer.clone(), followed, metrics, ThreadMode::Own)?;
+        follower.leader = follower.start_limits(&settings, dialer.clone(), metrics, ThreadMode::Own);
+        follower.control = Some(ControlNodes::learned(settings.cluster_id, dialer, follower.holds.clone()));
         if let Some(renewal) = renewal {
             let by = ControlNodeRenewer::new(&renewal, connection, metrics);
             follower.tasks.spawn(follower.stop.clone().run_until_cancelled_owned(renewal.run(by)));
@@ -240,13 +215,56 @@ impl Follower {
         })
     }
 
+    /// Starts enforcing cluster-wide limits over `transport`, and returns the connection to the leader. Call it at most once, after
+    /// [`Follower::start_over`].
+    pub fn start_limits<T: LimitTransport>(
+        &mut self,
+        settings: &FollowSettings,
+        transport: T,
+        metrics: &Metrics,
+        threads: ThreadMode,
+    ) -> watch::Receiver<Option<T::Connection>> {
+        let FollowSettings { cluster_id, control, data_dir, .. } = settings;
+        let (buckets, refills) = BucketRegistry::new(Instant::now(), metrics);
+        let (leader, connection) = watch::channel(None);
+        let nearly_spent = watch::Sender::new(limits::NearlySpent::read(data_dir));
+        self.tasks.spawn(limits::save_changes(nearly_spent.subscribe(), data_dir.clone(), threads, self.stop.clone()));
+
+        let quotas = QuotaWatcher::of(self.cell(), self.holds.clone());
+        let usage = UsageTracker::new(Arc::clone(&buckets), quotas, nearly_spent.subscribe());
+        let reporter =
+            UsageReporter::<T>::new(cluster_id, data_dir, threads, usage, refills.credits, connection.clone(), metrics);
+        let settlement = FinalSettlement::default();
+        self.tasks.spawn(reporter.run(self.stop.clone(), settlement.clone()));
+
+        let connector =
+            LeaderConnector::new(cluster_id.clone(), transport, control.clone(), self.holds.clone(), rand::random());
+        let rate_task = RateTask {
+            connector,
+            buckets: Arc::clone(&buckets),
+            refills: refills.tokens,
+            leader,
+            directory: data_dir.clone(),
+            threads,
+            status: self.status(),
+            health: self.health(),
+            nearly_spent,
+            keepalives: self.keepalives(),
+            meters: limits::RateMetrics::register(metrics),
+        };
+        let stop_sharing = self.stop.child_token();
+        self.tasks.spawn(limits::run(rate_task, stop_sharing.clone()));
+        self.limit_tasks = Some(LimitTasks { settlement, stop_sharing });
+        self.purses = Some(buckets);
+        connection
+    }
+
     /// Returns the cell from which traffic threads read the configuration.
     pub fn cell(&self) -> SnapshotCell {
         self.cell.clone()
     }
 
-    /// Returns this node's rate limit and quota buckets. Returns `None` for a follower with a custom transport, which enforces no
-    /// cluster-wide limits.
+    /// Returns this node's rate limit and quota buckets, or `None` if it enforces no cluster-wide limits.
     pub fn purses(&self) -> Option<Arc<BucketRegistry>> {
         self.purses.clone()
     }

@@ -55,7 +55,8 @@ pub use error::FollowError;
 pub use follower::{FollowStatus, Follower};
 pub use leader_call::call_leader;
 pub use limits::{
-    BUCKETS_MAX, BucketRegistry, CoreBuckets, Keepalive, Keepalives, QuotaDecision, RateDecision, TokenWaiter,
+    BUCKETS_MAX, BucketRegistry, CoreBuckets, Keepalive, Keepalives, LimitTransport, QuotaDecision, RateDecision,
+    TokenWaiter,
 };
 pub use outage::Outage;
 pub use settings::FollowSettings;

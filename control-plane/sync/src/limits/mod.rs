@@ -18,7 +18,7 @@ use sluice_proto::limit::{Batch, FromCoordinator, FromNode, Hello, SettleReply, 
 use sluice_raft::Raft;
 use sluice_rpc::limit::coordinator_server::{Coordinator, CoordinatorServer};
 use tokio::sync::{OwnedSemaphorePermit, mpsc, oneshot};
-use tokio_stream::{StreamExt as _, adapters::Map, wrappers::ReceiverStream};
+use tokio_stream::{Stream, StreamExt as _, adapters::Map, wrappers::ReceiverStream};
 use tonic::{Request, Response, Status, Streaming};
 
 use crate::{
@@ -146,13 +146,32 @@ impl<S: Source> LimitServer<S> {
         CoordinatorServer::from_arc(Arc::new(self))
     }
 
-    fn open_stream(&self, node_id: String, incoming: Streaming<FromNode>) -> Response<ResponseStream> {
+    /// Serves the rate limit stream of the authenticated data node `node_id`, and returns the responses.
+    pub fn open_stream<I>(&self, node_id: String, incoming: I) -> ResponseStream
+    where
+        I: Stream<Item = Result<FromNode, Status>> + Send + Unpin + 'static,
+    {
         let (out, outgoing) = mpsc::channel(OUTGOING_MAX);
         let serving = stream::serve(self.clone(), incoming, out, node_id);
         let inner = &self.fleet.inner;
         inner.tasks.spawn(inner.stop.clone().run_until_cancelled_owned(serving));
         let release_permit: fn(QueuedMessage) -> _ = |(message, _permit)| message;
-        Response::new(ReceiverStream::new(outgoing).map(release_permit))
+        ReceiverStream::new(outgoing).map(release_permit)
+    }
+
+    /// Commits a usage batch of the authenticated data node `node_id`, and returns its credits. A follower relays the batch.
+    ///
+    /// # Errors
+    /// `Unavailable` if the outcome is unknown. `FailedPrecondition` if the batch can never be committed.
+    pub async fn settle_usage(&self, node_id: String, batch: SettleRequest) -> Result<SettleReply, Status>
+    where
+        S: Proposer,
+    {
+        let source = &self.fleet.inner.source;
+        if !source.leadership().borrow().this {
+            return relay::settle(source, &node_id, batch).await;
+        }
+        settle::settle(self, node_id, batch).await
     }
 }
 
@@ -161,14 +180,10 @@ impl<S: Proposer> Coordinator for LimitServer<S> {
     type ShareStream = ResponseStream;
 
     async fn share(&self, request: Request<Streaming<FromNode>>) -> Result<Response<Self::ShareStream>, Status> {
-        Ok(self.open_stream(Peer::data_node(&request)?, request.into_inner()))
+        Ok(Response::new(self.open_stream(Peer::data_node(&request)?, request.into_inner())))
     }
 
     async fn settle(&self, request: Request<SettleRequest>) -> Result<Response<SettleReply>, Status> {
-        let (node_id, source) = (Peer::data_node(&request)?, &self.fleet.inner.source);
-        if !source.leadership().borrow().this {
-            return relay::settle(source, &node_id, request.into_inner()).await.map(Response::new);
-        }
-        settle::settle(self, node_id, request.into_inner()).await.map(Response::new)
+        self.settle_usage(Peer::data_node(&request)?, request.into_inner()).await.map(Response::new)
     }
 }

@@ -98,7 +98,7 @@ fn all_callers(plan_id: &str) -> PlanKey {
 }
 
 fn entry((plan_id, key_id): &PlanKey, until_day: u32) -> NearlySpentKey {
-    NearlySpentKey { plan_id: plan_id.clone(), key_id: key_id.clone(), until_day }
+    NearlySpentKey { plan_id: plan_id.clone(), key_id: key_id.clone(), until_day, is_spent: false }
 }
 
 impl NearlySpent {

@@ -69,7 +69,7 @@ impl<S: Proposer> Relay for LimitServer<S> {
     type ShareStream = ResponseStream;
 
     async fn share(&self, request: Request<Streaming<FromNode>>) -> Result<Response<ResponseStream>, Status> {
-        Ok(self.open_stream(data_node(&request)?, request.into_inner()))
+        Ok(Response::new(self.open_stream(data_node(&request)?, request.into_inner())))
     }
 
     async fn settle(&self, request: Request<SettleRequest>) -> Result<Response<SettleReply>, Status> {

@@ -10,6 +10,7 @@
 mod buckets;
 mod quota;
 mod rate;
+mod transport;
 
 use std::time::Duration;
 
@@ -30,6 +31,7 @@ pub(crate) use rate::{
     connector::LeaderConnector,
     tracker::RateMetrics,
 };
+pub use transport::LimitTransport;
 
 /// How long requests wait for a new leader. An election takes a second or two, and finding the winner slightly longer.
 const ELECTION_MAX: Duration = Duration::from_secs(3);

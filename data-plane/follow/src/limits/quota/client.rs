@@ -6,9 +6,8 @@
 
 use std::{collections::VecDeque, path::Path, sync::Arc, time::Duration};
 
-use sluice_identity::{Backoff, Channel};
+use sluice_identity::Backoff;
 use sluice_proto::limit::{SettleRequest, Settled, Usage};
-use sluice_rpc::limit::coordinator_client::CoordinatorClient;
 use sluice_telemetry::{Counter, Metrics, metric};
 use tokio::{
     sync::{mpsc, watch},
@@ -22,7 +21,11 @@ use super::{
     tracker::{UsageBatch, UsageTracker, batch_len},
     unsettled::UnsettledFile,
 };
-use crate::{leader_call::call_leader, limits::buckets::registry::BucketEntry};
+use crate::{
+    leader_call::call_leader,
+    limits::{LimitTransport, buckets::registry::BucketEntry},
+    threads::ThreadMode,
+};
 
 /// How often API key usage is sent to the leader, or saved to disk if there is none. For plans without a quota, a crash loses about one
 /// interval of usage. Large fleets send less often ([`UsageTracker::report_interval`]).
@@ -51,13 +54,13 @@ impl FinalSettlement {
 }
 
 /// The background task that reports API key usage to the leader and obtains quota credits.
-pub(crate) struct UsageReporter {
+pub(crate) struct UsageReporter<T: LimitTransport> {
     tracker: UsageTracker,
     refills: mpsc::Receiver<Arc<BucketEntry>>,
     /// Batches that the leader has not confirmed, oldest first.
     pending: VecDeque<UsageBatch>,
     sequence: BatchSequence,
-    client: SettleClient,
+    client: SettleClient<T>,
     file: UnsettledFile,
 }
 
@@ -71,22 +74,23 @@ struct BatchSequence {
 }
 
 /// Sends usage batches to the current leader.
-struct SettleClient {
-    leader: watch::Receiver<Option<Channel>>,
+struct SettleClient<T: LimitTransport> {
+    leader: watch::Receiver<Option<T::Connection>>,
     settled: Counter,
 }
 
-impl UsageReporter {
+impl<T: LimitTransport> UsageReporter<T> {
     /// Creates the task, and loads any unconfirmed batches saved in `directory`. `leader` supplies the connection to the current leader.
     pub(crate) fn new(
         cluster_id: &str,
         directory: &Path,
+        threads: ThreadMode,
         tracker: UsageTracker,
         refills: mpsc::Receiver<Arc<BucketEntry>>,
-        leader: watch::Receiver<Option<Channel>>,
+        leader: watch::Receiver<Option<T::Connection>>,
         metrics: &Metrics,
     ) -> Self {
-        let (file, saved) = UnsettledFile::open(directory, cluster_id);
+        let (file, saved) = UnsettledFile::open(directory, cluster_id, threads);
         let sequence = BatchSequence::new(cluster_id, saved.first());
         let pending = saved.into_iter().map(|batch| UsageBatch::new(batch.usages, tracker.now())).collect();
         let client = SettleClient { leader, settled: metrics.counter(&metric::USAGE_SETTLED, &[]) };
@@ -258,7 +262,7 @@ impl BatchSequence {
     }
 }
 
-impl SettleClient {
+impl<T: LimitTransport> SettleClient<T> {
     /// Sends `usages` as the next batch of `sequence`, retrying until a leader commits it.
     ///
     /// # Errors
@@ -268,7 +272,7 @@ impl SettleClient {
         loop {
             self.leader.mark_unchanged();
             // The same batch may reach one leader after the other.
-            let response = call_leader(&self.leader, |leader| send_once(leader, sequence.batch(usages, 0))).await;
+            let response = call_leader(&self.leader, |leader| send_once::<T>(leader, sequence.batch(usages, 0))).await;
             if let Some(settled) = response.transpose()?.flatten() {
                 self.settled.increment(1);
                 return Ok(settled);
@@ -284,9 +288,9 @@ impl SettleClient {
 }
 
 /// Sends a batch once. Returns `None` if it should be retried, and an error if it is rejected permanently.
-async fn send_once(leader: Channel, batch: SettleRequest) -> Result<Option<Settled>, Status> {
-    match CoordinatorClient::new(leader).settle(batch).await {
-        Ok(reply) => Ok(reply.into_inner().settled),
+async fn send_once<T: LimitTransport>(leader: T::Connection, batch: SettleRequest) -> Result<Option<Settled>, Status> {
+    match T::settle(leader, batch).await {
+        Ok(reply) => Ok(reply.settled),
         Err(status) if status.code() == Code::FailedPrecondition => Err(status),
         Err(_) => Ok(None),
     }

@@ -11,11 +11,11 @@ use std::{
 use prost::Message as _;
 use sluice_model::check::usage_plan::callers::{ALL_CALLERS, is_caller_id};
 use sluice_proto::limit::{NearlySpentKey, NearlySpentQuotas};
-use tokio::{sync::watch, task::spawn_blocking, time::sleep};
+use tokio::{sync::watch, time::sleep};
 use tokio_util::sync::CancellationToken;
 use tracing::warn;
 
-use crate::{record, whole_file};
+use crate::{record, threads::ThreadMode, whole_file};
 
 const FILE: &str = "quotas.nearly-spent";
 /// The least time between two writes.
@@ -46,7 +46,7 @@ impl NearlySpent {
         if message.is_complete {
             self.until_days = HashMap::new();
         }
-        for NearlySpentKey { plan_id, key_id, until_day } in message.keys {
+        for NearlySpentKey { plan_id, key_id, until_day, .. } in message.keys {
             match until_day {
                 0 => self.until_days.remove(&(plan_id, key_id)),
                 _ => self.until_days.insert((plan_id, key_id), until_day),
@@ -69,6 +69,7 @@ impl NearlySpent {
             plan_id: plan_id.clone(),
             key_id: key_id.clone(),
             until_day: *until_day,
+            is_spent: false,
         });
         NearlySpentQuotas { digest: self.digest.unwrap_or_default(), is_complete: true, keys: keys.collect() }
             .encode_to_vec()
@@ -76,10 +77,15 @@ impl NearlySpent {
 }
 
 /// Saves the set after each change, until its sender is dropped.
-pub(crate) async fn save_changes(mut set: watch::Receiver<NearlySpent>, directory: PathBuf, stop: CancellationToken) {
+pub(crate) async fn save_changes(
+    mut set: watch::Receiver<NearlySpent>,
+    directory: PathBuf,
+    threads: ThreadMode,
+    stop: CancellationToken,
+) {
     while set.changed().await.is_ok() {
         let (path, payload) = (directory.join(FILE), set.borrow_and_update().encode());
-        let written = spawn_blocking(move || {
+        let written = threads.spawn_blocking(move || {
             // An outdated set would give a spent quota an overdraft.
             whole_file::replace(&path, |out| record::write(out, 0, &payload))
                 .inspect_err(|_| drop(whole_file::remove(&path)))
@@ -100,6 +106,7 @@ mod tests {
             plan_id: "p".into(),
             key_id: (*key).into(),
             until_day: *day,
+            is_spent: false,
         });
         NearlySpentQuotas { digest, is_complete, keys: keys.collect() }
     }
@@ -126,7 +133,7 @@ mod tests {
         drop(set);
         let stop = CancellationToken::new();
         stop.cancel();
-        save_changes(changes, directory.path().to_owned(), stop).await;
+        save_changes(changes, directory.path().to_owned(), ThreadMode::Own, stop).await;
         assert_eq!([plenty(5), plenty(6)], [[false, true, false], [true, true, false]]);
         let bytes = std::fs::read(directory.path().join(FILE)).unwrap();
         for length in 0..bytes.len() {

@@ -14,10 +14,10 @@ use std::{
 
 use prost::Message as _;
 use sluice_proto::limit::{SettleRequest, Usage};
-use tokio::task::{JoinHandle, spawn_blocking};
+use tokio::task::JoinHandle;
 use tracing::warn;
 
-use crate::{record, whole_file};
+use crate::{record, threads::ThreadMode, whole_file};
 
 const FILE: &str = "usage.unsettled";
 
@@ -25,6 +25,7 @@ const FILE: &str = "usage.unsettled";
 #[derive(Debug)]
 pub(super) struct UnsettledFile {
     path: PathBuf,
+    threads: ThreadMode,
     exists: bool,
     /// The write or removal in progress.
     writing: Option<JoinHandle<()>>,
@@ -34,7 +35,7 @@ pub(super) struct UnsettledFile {
 
 impl UnsettledFile {
     /// Opens the file in `directory`, and returns the batches that an earlier process saved for this cluster.
-    pub(super) fn open(directory: &Path, cluster_id: &str) -> (Self, Vec<SettleRequest>) {
+    pub(super) fn open(directory: &Path, cluster_id: &str, threads: ThreadMode) -> (Self, Vec<SettleRequest>) {
         let path = directory.join(FILE);
         let (exists, saved) = match read(&path) {
             Ok(saved) => (true, saved),
@@ -46,7 +47,7 @@ impl UnsettledFile {
             }
         };
         let saved = saved.into_iter().filter(|batch| batch.cluster_id == cluster_id).collect();
-        (Self { path, exists, writing: None, is_failing: Arc::default() }, saved)
+        (Self { path, threads, exists, writing: None, is_failing: Arc::default() }, saved)
     }
 
     /// Starts replacing the file's contents with `batches`. Does nothing if a write is still in progress.
@@ -56,7 +57,7 @@ impl UnsettledFile {
         }
         let (path, batches, is_failing) = (self.path.clone(), batches(), Arc::clone(&self.is_failing));
         self.exists = true;
-        self.writing = Some(spawn_blocking(move || {
+        self.writing = Some(self.threads.spawn_blocking(move || {
             let written = write(&path, &batches);
             if let Err(error) = &written
                 && !is_failing.load(Relaxed)
@@ -84,7 +85,7 @@ impl UnsettledFile {
         }
         self.exists = false;
         let path = self.path.clone();
-        self.writing = Some(spawn_blocking(move || match whole_file::remove(&path) {
+        self.writing = Some(self.threads.spawn_blocking(move || match whole_file::remove(&path) {
             // The file was never written successfully.
             Err(error) if error.kind() == io::ErrorKind::NotFound => {}
             Err(error) => {
@@ -126,15 +127,15 @@ mod tests {
     #[tokio::test]
     async fn a_restart_recovers_unsettled_usage_without_its_credit_requests() {
         let directory = tempfile::tempdir().unwrap();
-        let (mut file, saved) = UnsettledFile::open(directory.path(), "c");
+        let (mut file, saved) = UnsettledFile::open(directory.path(), "c", ThreadMode::Own);
         assert!(saved.is_empty());
         file.save(|| vec![batch(3), batch(4)]);
         file.written().await;
-        assert!(UnsettledFile::open(directory.path(), "d").1.is_empty(), "it is another cluster's");
-        let (mut next, saved) = UnsettledFile::open(directory.path(), "c");
+        assert!(UnsettledFile::open(directory.path(), "d", ThreadMode::Own).1.is_empty(), "it is another cluster's");
+        let (mut next, saved) = UnsettledFile::open(directory.path(), "c", ThreadMode::Own);
         let summary = |batch: &SettleRequest| (batch.number, batch.usages[0].used, batch.usages[0].need);
         assert_eq!(saved.iter().map(summary).collect::<Vec<_>>(), [(3, 7, 0), (4, 7, 0)]);
         next.remove().await;
-        assert!(UnsettledFile::open(directory.path(), "c").1.is_empty());
+        assert!(UnsettledFile::open(directory.path(), "c", ThreadMode::Own).1.is_empty());
     }
 }

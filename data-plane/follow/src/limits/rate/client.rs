@@ -32,14 +32,14 @@ use super::{
     node_count::SavedNodeCount,
     round_trip::MessageAge,
     tracker::{LeaseTracker, RateMetrics},
-    transport::LimitTransport,
 };
 use crate::{
     follower::FollowStatus,
     limits::{
-        NearlySpent,
+        LimitTransport, NearlySpent,
         buckets::registry::{BucketEntry, BucketRegistry},
     },
+    threads::ThreadMode,
 };
 
 /// The interval between checks for token requests that have timed out.
@@ -64,6 +64,7 @@ pub(crate) struct RateTask<T: LimitTransport> {
     pub(crate) leader: watch::Sender<Option<T::Connection>>,
     /// The data directory, where the number of data nodes is saved.
     pub(crate) directory: PathBuf,
+    pub(crate) threads: ThreadMode,
     pub(crate) meters: RateMetrics,
     pub(crate) status: watch::Receiver<FollowStatus>,
     pub(crate) health: watch::Sender<NodeHealth>,
@@ -74,10 +75,21 @@ pub(crate) struct RateTask<T: LimitTransport> {
 
 /// Coordinates this node's rate limits with the leader until `stop` is cancelled.
 pub(crate) async fn run<T: LimitTransport>(task: RateTask<T>, stop: CancellationToken) {
-    let RateTask { connector, buckets, refills, leader, directory, meters, status, health, nearly_spent, keepalives } =
-        task;
+    let RateTask {
+        connector,
+        buckets,
+        refills,
+        leader,
+        directory,
+        threads,
+        meters,
+        status,
+        health,
+        nearly_spent,
+        keepalives,
+    } = task;
     let clock = Clock(Arc::clone(&buckets));
-    let node_count = SavedNodeCount::read(&directory).await;
+    let node_count = SavedNodeCount::read(&directory, threads);
     buckets.nodes.store(node_count.count, Relaxed);
     let digest = nearly_spent.borrow().digest;
     connector.edit_hello(|hello| (hello.wants_nearly_spent, hello.nearly_spent_digest) = (true, digest));

@@ -20,8 +20,7 @@ use tokio::{
 use tokio_stream::{StreamExt as _, wrappers::ReceiverStream};
 use tracing::info;
 
-use super::transport::LimitTransport;
-use crate::compiler::ConfigStatus;
+use crate::{compiler::ConfigStatus, limits::LimitTransport};
 
 /// The timeout of one attempt. The transport detects a dead connection earlier.
 const ATTEMPT_TIMEOUT: Duration = Duration::from_secs(30);

@@ -8,4 +8,3 @@ mod round_trip;
 #[cfg(test)]
 mod simulation;
 pub(super) mod tracker;
-mod transport;

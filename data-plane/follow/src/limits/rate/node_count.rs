@@ -4,6 +4,8 @@ use std::path::{Path, PathBuf};
 
 use tracing::warn;
 
+use crate::threads::ThreadMode;
+
 const FILE: &str = "limits.nodes";
 
 /// The last known number of data nodes, and the file that stores it.
@@ -11,14 +13,15 @@ const FILE: &str = "limits.nodes";
 pub(super) struct SavedNodeCount {
     pub(super) count: u32,
     path: PathBuf,
+    threads: ThreadMode,
 }
 
 impl SavedNodeCount {
     /// Reads the saved count. Without one, assumes `u32::MAX` nodes, which makes this node's share minimal.
-    pub(super) async fn read(directory: &Path) -> Self {
+    pub(super) fn read(directory: &Path, threads: ThreadMode) -> Self {
         let path = directory.join(FILE);
-        let text = tokio::fs::read_to_string(&path).await.unwrap_or_default();
-        Self { count: text.trim().parse().unwrap_or(u32::MAX), path }
+        let text = std::fs::read_to_string(&path).unwrap_or_default();
+        Self { count: text.trim().parse().unwrap_or(u32::MAX), path, threads }
     }
 
     /// Saves the count in the background if it has changed. If the write is lost, an earlier count remains.
@@ -27,7 +30,7 @@ impl SavedNodeCount {
             return;
         }
         let path = self.path.clone();
-        tokio::task::spawn_blocking(move || {
+        self.threads.spawn_blocking(move || {
             if let Err(error) = std::fs::write(&path, format!("{count}\n")) {
                 warn!(path = %path.display(), %error, "cannot save the number of data nodes, which is used to divide \
                     rate limits after a restart");
@@ -43,10 +46,10 @@ mod tests {
     #[tokio::test]
     async fn the_count_defaults_to_the_maximum_and_survives_a_restart() {
         let directory = tempfile::tempdir().expect("a folder");
-        let mut known = SavedNodeCount::read(directory.path()).await;
+        let mut known = SavedNodeCount::read(directory.path(), ThreadMode::Own);
         assert_eq!(known.count, u32::MAX);
         known.set(4);
-        while SavedNodeCount::read(directory.path()).await.count != 4 {
+        while SavedNodeCount::read(directory.path(), ThreadMode::Own).count != 4 {
             tokio::task::yield_now().await;
         }
     }

@@ -12,7 +12,10 @@ use std::{
 use sluice_limit::timing::{REPORT_EVERY, heartbeat_pause};
 use sluice_proto::{
     admin::NodeHealth,
-    limit::{FromCoordinator, FromNode, NotCoordinator, Welcome, Words, from_coordinator::Kind, from_node},
+    limit::{
+        FromCoordinator, FromNode, NotCoordinator, SettleReply, SettleRequest, Welcome, Words, from_coordinator::Kind,
+        from_node,
+    },
 };
 use sluice_telemetry::Metrics;
 use tokio::{
@@ -30,9 +33,13 @@ use super::{
     client::{RateTask, run},
     connector::LeaderConnector,
     tracker::RateMetrics,
-    transport::LimitTransport,
 };
-use crate::{compiler::ConfigStatus, follower::FollowStatus, limits::BucketRegistry};
+use crate::{
+    compiler::ConfigStatus,
+    follower::FollowStatus,
+    limits::{BucketRegistry, LimitTransport},
+    threads::ThreadMode,
+};
 
 /// The leader's CPU time for a new stream and for a heartbeat, as measured on a release build.
 const STREAM_COST: Duration = Duration::from_millis(3);
@@ -121,6 +128,10 @@ impl LimitTransport for Arc<ControlPlane> {
             Ok(FromCoordinator { kind: Some(kind) })
         })))
     }
+
+    async fn settle(_: String, _: SettleRequest) -> Result<SettleReply, Status> {
+        unreachable!("only the rate limit tasks run")
+    }
 }
 
 /// The connection and the health of each data node.
@@ -146,6 +157,7 @@ impl Fleet {
                 refills: queues.tokens,
                 leader,
                 directory: directory.path().to_owned(),
+                threads: ThreadMode::Shared,
                 meters: RateMetrics::register(&metrics),
                 status: status.clone(),
                 health,

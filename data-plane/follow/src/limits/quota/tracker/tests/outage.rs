@@ -21,7 +21,8 @@ impl CutOffNode {
     /// Starts a process that has no credits, as after a restart or for a key that was idle.
     fn start(nodes: u32, quota: u64, is_nearly_spent: bool, saved: Vec<Usage>) -> Self {
         let (mut node, mut set) = (Node::new(), NearlySpent::default());
-        let key = NearlySpentKey { plan_id: "gold".into(), key_id: "alice".into(), until_day: u32::MAX };
+        let key =
+            NearlySpentKey { plan_id: "gold".into(), key_id: "alice".into(), until_day: u32::MAX, is_spent: false };
         set.apply(NearlySpentQuotas {
             digest: 1,
             is_complete: true,

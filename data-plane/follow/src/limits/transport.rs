@@ -1,9 +1,9 @@
-//! The transport of the rate limit stream. It is a trait so that a simulation can supply its own network.
+//! The transport of rate limits and quotas. It is a trait so that a simulation can supply its own network.
 
 use std::time::Duration;
 
 use sluice_identity::{Channel, Dialer, NodeRole, Purpose};
-use sluice_proto::limit::{FromCoordinator, FromNode};
+use sluice_proto::limit::{FromCoordinator, FromNode, SettleReply, SettleRequest};
 use sluice_rpc::limit::coordinator_client::CoordinatorClient;
 use tokio_stream::{Stream, wrappers::ReceiverStream};
 use tonic::{Status, Streaming};
@@ -11,8 +11,8 @@ use tonic::{Status, Streaming};
 /// The additional time for the TLS handshake with an overloaded leader, whose work would be lost if the node gave up.
 const TLS_DELAY_MAX: Duration = Duration::from_secs(8);
 
-/// Opens rate limit streams to control nodes.
-pub(crate) trait LimitTransport: Send + Sync + 'static {
+/// Opens rate limit streams to control nodes, and sends them usage batches.
+pub trait LimitTransport: Send + Sync + 'static {
     /// A lazily established connection to one control node. Clones share it.
     type Connection: Clone + Send + Sync + 'static;
     /// The messages from a control node.
@@ -27,6 +27,12 @@ pub(crate) trait LimitTransport: Send + Sync + 'static {
         connection: Self::Connection,
         outgoing: ReceiverStream<FromNode>,
     ) -> impl Future<Output = Result<Self::Incoming, Status>> + Send;
+
+    /// Sends one usage batch.
+    fn settle(
+        connection: Self::Connection,
+        batch: SettleRequest,
+    ) -> impl Future<Output = Result<SettleReply, Status>> + Send;
 }
 
 impl LimitTransport for Dialer {
@@ -40,5 +46,9 @@ impl LimitTransport for Dialer {
     async fn share(&self, channel: Channel, outgoing: ReceiverStream<FromNode>) -> Result<Self::Incoming, Status> {
         let mut client = CoordinatorClient::new(channel).max_decoding_message_size(usize::MAX);
         Ok(client.share(outgoing).await?.into_inner())
+    }
+
+    async fn settle(channel: Channel, batch: SettleRequest) -> Result<SettleReply, Status> {
+        Ok(CoordinatorClient::new(channel).settle(batch).await?.into_inner())
     }
 }
