@@ -19,7 +19,7 @@ pub struct Circumstances {
     pub operators: u64,
     /// The range of one-way network latencies.
     pub latency: RangeInclusive<Duration>,
-    /// The number of messages lost per 1,000. A loss hangs or resets the connection.
+    /// The number of messages lost per 1,000. A loss delays the message or resets the connection.
     pub lost_in_1000: u64,
     /// The range of disk sync latencies.
     pub sync: RangeInclusive<Duration>,

@@ -13,7 +13,7 @@ use std::{
 use openraft::{BasicNode, Config, ServerState, SnapshotPolicy, async_runtime::WatchReceiver, vote::RaftLeaderId};
 use sluice_raft::Leadership;
 use sluice_state::MemoryTables;
-use sluice_sync::{Fleet, SyncServer};
+use sluice_sync::{Fleet, LimitServer, SyncServer};
 use sluice_telemetry::Metrics;
 use tokio::sync::watch;
 
@@ -49,6 +49,7 @@ pub(crate) struct Control {
     /// The node's wall clock skew in milliseconds.
     clock_off_ms: Arc<AtomicI64>,
     lives: Mutex<u32>,
+    starting: tokio::sync::Mutex<()>,
 }
 
 /// A shared handle to a running control node.
@@ -57,6 +58,7 @@ pub(crate) struct Running {
     pub(crate) member: Member,
     pub(crate) fleet: Fleet<SimSource>,
     pub(crate) sync: Arc<SyncServer<SimSource>>,
+    pub(crate) limits: LimitServer<SimSource>,
 }
 
 impl Deref for Running {
@@ -100,6 +102,7 @@ impl Control {
             pace,
             clock_off_ms: Arc::default(),
             lives: Mutex::default(),
+            starting: tokio::sync::Mutex::default(),
         }
     }
 
@@ -127,6 +130,8 @@ impl Control {
 
     /// Starts the node from the contents of its disks.
     pub(crate) async fn start(&self) -> anyhow::Result<()> {
+        // Several faults can end at once.
+        let Ok(_starting) = self.starting.try_lock() else { return Ok(()) };
         let life = {
             let mut lives = self.lives.lock().unwrap_or_else(PoisonError::into_inner);
             *lives += 1;
@@ -147,7 +152,8 @@ impl Control {
         let member = Member { raft_id, life, core, states, leadership, clock_off_ms };
         let fleet = Fleet::start(SimSource::new(world.clone(), member.clone()));
         let sync = Arc::new(SyncServer::new(fleet.clone(), world.keys().clone(), &Metrics::new()));
-        world.started(raft_id, Running { member, fleet, sync });
+        let limits = LimitServer::start(&fleet).with_overdrafts();
+        world.started(raft_id, Running { member, fleet, sync, limits });
         Ok(())
     }
 

@@ -1,4 +1,4 @@
-//! A simulated data node: the production configuration follower, with a real directory and a simulated network stream.
+//! A simulated data node: the production configuration follower and limit tasks, with a real directory and a simulated network.
 
 use std::{
     collections::BTreeSet,
@@ -9,7 +9,7 @@ use std::{
 };
 
 use anyhow::Context;
-use sluice_follow::{FollowSettings, Follower, SnapshotCell, ThreadMode};
+use sluice_follow::{CoreBuckets, FollowSettings, Follower, SnapshotCell, ThreadMode};
 use sluice_identity::RevocationList;
 use sluice_proto::{
     model::Revision,
@@ -22,6 +22,7 @@ use crate::{
     circumstances::Sabotage,
     event::{Event, Truth},
     life::{Crash, Life},
+    limits::Activity,
     network::{End, Party},
     wire::SimWire,
     world::World,
@@ -36,6 +37,7 @@ pub(crate) struct DataNode {
     number: u64,
     home: PathBuf,
     state: Mutex<State>,
+    activity: Mutex<Activity>,
 }
 
 #[derive(Default)]
@@ -50,13 +52,14 @@ struct Running {
     life: Life,
     follower: Option<Follower>,
     cell: SnapshotCell,
+    buckets: CoreBuckets,
     /// The connected control node and the time of connection.
     follows: Option<(String, Instant)>,
 }
 
 impl DataNode {
     pub(crate) fn new(world: World, number: u64, home: PathBuf) -> Self {
-        Self { world, number, home, state: Mutex::default() }
+        Self { world, number, home, state: Mutex::default(), activity: Mutex::default() }
     }
 
     pub(crate) fn node_id(&self) -> String {
@@ -69,6 +72,36 @@ impl DataNode {
 
     pub(crate) fn is_running(&self) -> bool {
         self.state().running.is_some()
+    }
+
+    pub(crate) fn activity(&self) -> MutexGuard<'_, Activity> {
+        self.activity.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+
+    /// Calls `serve` with the parts that a request uses. Returns `None` if the node is down or stopping.
+    pub(crate) fn with_process<T>(&self, serve: impl FnOnce(&Follower, &CoreBuckets, &Life) -> T) -> Option<T> {
+        let state = self.state();
+        let running = state.running.as_ref()?;
+        Some(serve(running.follower.as_ref()?, &running.buckets, &running.life))
+    }
+
+    /// Returns the number of data nodes that this node last received from a leader.
+    pub(crate) fn known_nodes(&self) -> Option<u32> {
+        let directory = self.folder(self.state().lives);
+        fs::read_to_string(directory.join("limits.nodes")).ok()?.trim().parse().ok()
+    }
+
+    /// Stops the node as `SIGTERM` does.
+    pub(crate) async fn stop(&self) -> anyhow::Result<()> {
+        let process = self.state().running.as_mut().and_then(|running| {
+            running.follows = None;
+            Some((running.follower.take()?, running.life.clone()))
+        });
+        let Some((follower, life)) = process else { return Ok(()) };
+        match life.run(follower.stop()).await {
+            Some(()) => self.crash(Crash::Killed),
+            None => Ok(()),
+        }
     }
 
     /// Starts the node from the contents of its data directory.
@@ -97,11 +130,15 @@ impl DataNode {
         let wire =
             SimWire { world: self.world.clone(), this: end, node: self.clone(), revoked: RevocationList::default() };
         let followed = watch::Sender::new(None);
-        let follower = Follower::start_over(settings, wire, followed, &Metrics::new(), ThreadMode::Shared);
-        let follower = follower.context("follower")?;
+        let metrics = Metrics::new();
+        let follower = Follower::start_over(settings.clone(), wire.clone(), followed, &metrics, ThreadMode::Shared);
+        let mut follower = follower.context("follower")?;
+        follower.start_limits(&settings, wire, &metrics, ThreadMode::Shared);
+        let buckets = CoreBuckets::new(follower.purses().context("buckets")?);
+        self.world.network().record_disturbance(self.party());
         let cell = follower.cell();
         tokio::spawn(self.clone().look(follower.status(), life.clone()));
-        let running = Running { life, follower: Some(follower), cell, follows: None };
+        let running = Running { life, follower: Some(follower), cell, buckets, follows: None };
         self.state().running = Some(running);
         self.serves();
         Ok(())
@@ -179,6 +216,9 @@ impl DataNode {
     pub(crate) fn crash(&self, crash: Crash) -> anyhow::Result<()> {
         let Some(mut running) = self.state().running.take() else { return Ok(()) };
         running.life.end(crash);
+        let round_trip =
+            self.world.leader().and_then(|leader| self.world.network().round_trip(self.party(), leader.end().party));
+        self.activity().record_exit(round_trip.filter(|_| crash == Crash::Killed));
         if let Some(follower) = running.follower.take() {
             // The old tasks are harmless, because the next start uses a different directory.
             tokio::spawn(follower.stop());

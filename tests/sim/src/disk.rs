@@ -26,11 +26,15 @@ impl Pace {
         *self.slow_until.lock().unwrap_or_else(PoisonError::into_inner) = Some(Instant::now() + time);
     }
 
+    pub(crate) fn is_slow(&self) -> bool {
+        let slow_until = *self.slow_until.lock().unwrap_or_else(PoisonError::into_inner);
+        slow_until.is_some_and(|until| Instant::now() < until)
+    }
+
     /// Returns the simulated latency of the next disk sync.
     pub(crate) fn sync(&self) -> Duration {
-        let slow_until = *self.slow_until.lock().unwrap_or_else(PoisonError::into_inner);
         let dice = self.world.dice();
-        if slow_until.is_some_and(|until| Instant::now() < until) {
+        if self.is_slow() {
             return dice.time(&(Duration::from_millis(200)..=Duration::from_millis(900)));
         }
         dice.time(&self.world.circumstances().sync)

@@ -1,23 +1,29 @@
-//! A simulated TCP connection for the configuration stream, with an ordered pipe in each direction.
+//! A simulated TCP connection for a stream of a data node, with an ordered pipe in each direction.
 //!
 //! A lost message is retransmitted until the partition heals, unless the connection resets at both ends. Killing a process resets its
 //! connections promptly. After a power failure, the peer notices only by timing out or by sending to the rebooted host.
 
-use std::{sync::Arc, time::Duration};
+use std::time::Duration;
 
-use tokio::{sync::mpsc, time::sleep};
+use tokio::{
+    sync::mpsc,
+    time::{Instant, sleep, sleep_until},
+};
+use tokio_stream::{Stream, StreamExt as _};
 use tokio_util::sync::CancellationToken;
 use tonic::Status;
 
 use crate::{
-    network::{End, NoAnswer, Party},
+    network::{End, NoAnswer, Party, RETRANSMISSION},
     world::World,
 };
 
 /// The number of messages that a pipe buffers.
 const UNDER_WAY: usize = 4;
-/// The retransmission delay for a lost message.
-const AGAIN: Duration = Duration::from_millis(200);
+/// The number of messages that can be in transit in one direction.
+const WINDOW: usize = 256;
+/// The time after which both ends close a connection that drops all packets.
+const KEEPALIVE_TIMEOUT: Duration = Duration::from_secs(10);
 
 /// A shared handle to a connection between a data node and a control node.
 #[derive(Clone)]
@@ -42,7 +48,7 @@ impl Connection {
         this
     }
 
-    /// Resets the connection when the process at `end` is killed, but not when its host loses power.
+    /// Resets the connection when the process at `end` is killed. If its host loses power, the connection times out.
     async fn watch(self, end: End) {
         tokio::select! {
             () = end.life.ended() => {}
@@ -50,11 +56,36 @@ impl Connection {
         }
         if end.life.is_told() {
             // The reset is subject to latency and partitions, like any message.
-            sleep(self.world.dice().time(&self.world.circumstances().latency)).await;
+            let network = self.world.network();
+            sleep(network.latency(self.world.dice(), self.data.party, self.control.party)).await;
+            network.flowing(self.data.party, self.control.party).await;
             if !self.is_cut() {
-                self.broken.cancel();
+                return self.broken.cancel();
             }
         }
+        sleep(KEEPALIVE_TIMEOUT).await;
+        self.broken.cancel();
+    }
+
+    /// Reads the sender's messages at once, and gives each its earliest arrival, so that their latencies overlap.
+    fn transmit<T: Send + 'static>(
+        &self,
+        from: End,
+        mut messages: impl Stream<Item = T> + Send + Unpin + 'static,
+        see: impl Fn(&T) + Send + Sync + 'static,
+    ) -> mpsc::Receiver<(Instant, T)> {
+        let (sender, in_transit) = mpsc::channel(WINDOW);
+        let this = self.clone();
+        tokio::spawn(self.broken.clone().run_until_cancelled_owned(async move {
+            while let Some(message) = messages.next().await.filter(|_| !from.life.has_ended()) {
+                see(&message);
+                let latency = this.world.network().latency(this.world.dice(), this.data.party, this.control.party);
+                if sender.send((Instant::now() + latency, message)).await.is_err() {
+                    return;
+                }
+            }
+        }));
+        in_transit
     }
 
     fn is_cut(&self) -> bool {
@@ -67,12 +98,12 @@ impl Connection {
         &self,
         from: End,
         to: End,
-        mut said: mpsc::Receiver<T>,
+        said: impl Stream<Item = T> + Send + Unpin + 'static,
         see: impl Fn(&T) + Send + Sync + 'static,
     ) -> mpsc::Receiver<Result<T, Status>> {
         let (heard, hearing) = mpsc::channel(UNDER_WAY);
         let this = self.clone();
-        let see = Arc::new(see);
+        let mut said = self.transmit(from.clone(), said, see);
         tokio::spawn(async move {
             loop {
                 // Cancel safe: unreceived messages stay in the channel.
@@ -82,12 +113,11 @@ impl Connection {
                     () = from.life.ended() => break,
                     message = said.recv() => message,
                 };
-                let Some(message) = message else { break };
-                see(&message);
+                let Some((arrival, message)) = message else { break };
                 let sent = tokio::select! {
                     biased;
                     () = this.broken.cancelled() => Sent::Broken,
-                    sent = this.send(&from, &to) => sent,
+                    sent = this.send(&from, &to, arrival) => sent,
                 };
                 if matches!(sent, Sent::Broken) {
                     this.broken.cancel();
@@ -100,7 +130,8 @@ impl Connection {
                     taken = heard.send(Ok(message)) => taken,
                 };
                 if taken.is_err() {
-                    // The reader has closed the stream.
+                    // The reader has closed its half. The connection ends after the reader's own last messages.
+                    sleep(KEEPALIVE_TIMEOUT).await;
                     this.broken.cancel();
                     break;
                 }
@@ -124,19 +155,21 @@ impl Connection {
         let _ = heard.try_send(Err(Status::unavailable("the connection broke")));
     }
 
-    async fn send(&self, from: &End, to: &End) -> Sent {
+    async fn send(&self, from: &End, to: &End, arrival: Instant) -> Sent {
         let network = self.world.network();
+        sleep_until(arrival).await;
+        network.flowing(from.party, to.party).await;
         while network.is_cut(from.party, to.party) {
             if self.world.dice().chance(30) {
                 return Sent::Broken;
             }
-            sleep(AGAIN).await;
+            sleep(RETRANSMISSION).await;
         }
         // A random loss costs one retransmission.
         if self.world.dice().chance(self.world.circumstances().lost_in_1000) {
-            sleep(AGAIN).await;
+            network.record_disturbance(self.data.party);
+            sleep(RETRANSMISSION).await;
         }
-        sleep(self.world.dice().time(&self.world.circumstances().latency)).await;
         if to.life.has_ended() {
             return self.nobody(to).await;
         }
@@ -146,7 +179,7 @@ impl Connection {
     /// Retransmits to a crashed peer until its host is up to reset the connection.
     async fn nobody(&self, to: &End) -> Sent {
         while !to.life.is_told() && !self.is_up(to.party) {
-            sleep(AGAIN).await;
+            sleep(RETRANSMISSION).await;
         }
         Sent::Broken
     }
@@ -154,7 +187,8 @@ impl Connection {
     fn is_up(&self, party: Party) -> bool {
         match party {
             Party::Control(node) => self.world.control(node).is_some(),
-            Party::Data(_) | Party::Operator => true,
+            Party::Data(number) => self.world.data_node(number).is_some_and(|node| node.is_running()),
+            Party::Operator => true,
         }
     }
 }

@@ -8,13 +8,13 @@ use std::{
 
 use prost::Message;
 use sluice_identity::{BootstrapOptions, ClusterBootstrap, found};
-use sluice_proto::raft::{Command, FoundCluster, Node, PutNode, Stamp, command};
+use sluice_proto::raft::{Command, FoundCluster, Node, PutNode, RaiseLevel, Stamp, command};
 use sluice_state::View;
 use sluice_telemetry::Metrics;
 use tokio::{
     runtime::Runtime,
     task::JoinSet,
-    time::{Instant, sleep, timeout},
+    time::{Instant, sleep, sleep_until, timeout},
 };
 
 use crate::{
@@ -24,9 +24,12 @@ use crate::{
     data::DataNode,
     dice::Dice,
     event::Event,
-    fingerprint,
+    fault, fingerprint,
+    limits::{self, Measurements},
     operator::{self, Operator},
+    progress,
     raft::{members::metrics_of, read, types::EncodedCommand},
+    scenario::{Outcome, Scenario},
     trouble::{self, Trouble},
     witness::{Violation, Witness},
     world::World,
@@ -34,6 +37,9 @@ use crate::{
 
 /// The timeout for the cluster to recover after all faults are repaired.
 const HEAL_MAX: Duration = Duration::from_secs(60);
+
+/// The time that a new cluster gets to connect, before clients and faults start.
+const WARM_UP: Duration = Duration::from_secs(2);
 
 /// The result of a simulation run.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -69,31 +75,47 @@ pub fn run(
     home: &Path,
     runtime: impl FnOnce() -> std::io::Result<Runtime>,
 ) -> anyhow::Result<Report> {
+    let draw = |dice: &Dice| {
+        let mut circumstances = Circumstances::draw(dice);
+        adjust(&mut circumstances);
+        Scenario::draw(circumstances, dice)
+    };
+    Ok(run_scenario(seed, telling, draw, home, runtime)?.report)
+}
+
+/// Like [`run`], but with the cluster, clients and faults that `scenario` returns.
+///
+/// # Errors
+/// If the runtime cannot be built, or a node fails its first start.
+pub fn run_scenario(
+    seed: u64,
+    telling: Telling,
+    scenario: impl FnOnce(&Dice) -> Scenario,
+    home: &Path,
+    runtime: impl FnOnce() -> std::io::Result<Runtime>,
+) -> anyhow::Result<Outcome> {
     // The metrics clock calibrates itself once per process, and would hang on frozen clocks. Trigger that on an unsimulated thread.
     let _ = std::thread::spawn(Metrics::new).join();
     sluice_machine::simulate(seed, clock::BEGIN);
     let runtime = runtime()?;
-    let report = runtime.block_on(async {
+    let outcome = runtime.block_on(async {
         clock::follow();
         let dice = Dice::new(seed);
-        let mut circumstances = Circumstances::draw(&dice);
-        adjust(&mut circumstances);
+        let scenario = scenario(&dice);
+        let circumstances = scenario.circumstances.clone();
         let founding = founding()?;
         let world = World::new(circumstances, dice, Witness::new(telling == Telling::Everything), &founding);
-        let lived = live(&world, founding.command, home);
-        let violation = tokio::select! {
+        let Measurements { clients, message_rate, buckets } = tokio::select! {
             biased;
-            violation = world.witness().broken() => Some(violation),
-            lived = lived => {
-                lived?;
-                None
-            }
+            _ = world.witness().broken() => Measurements::default(),
+            measurements = live(&world, &scenario, founding.command, home) => measurements?,
         };
         let (fingerprint, events) = world.witness().fingerprint();
-        anyhow::Ok(Report { seed, fingerprint, events, violation })
+        let report = Report { seed, fingerprint, events, violation: world.witness().violation() };
+        anyhow::Ok(Outcome { report, clients, message_rate, buckets })
     });
     runtime.shutdown_background();
-    report
+    outcome
 }
 
 /// Returns the cluster's bootstrap data, with fixed IDs. Its secrets use system randomness, but do not influence the run.
@@ -106,9 +128,14 @@ fn founding() -> anyhow::Result<ClusterBootstrap> {
     Ok(founding)
 }
 
-async fn live(world: &World, first: FoundCluster, home: &Path) -> anyhow::Result<()> {
+/// Starts all nodes, and returns the control nodes.
+async fn start_cluster(
+    world: &World,
+    scenario: &Scenario,
+    first: FoundCluster,
+    home: &Path,
+) -> anyhow::Result<Vec<Arc<Control>>> {
     let circumstances = world.circumstances();
-    world.saw(&Event::Trouble(format!("{circumstances:?}")));
     let nodes = 1..=circumstances.voters + circumstances.late;
     let controls: Vec<Arc<Control>> = nodes.map(|id| Arc::new(Control::new(world.clone(), id))).collect();
     for control in &controls {
@@ -118,6 +145,8 @@ async fn live(world: &World, first: FoundCluster, home: &Path) -> anyhow::Result
         first.initialize(circumstances.voters).await?;
     }
     propose(world, command::Kind::FoundCluster(first)).await?;
+    propose(world, command::Kind::RaiseLevel(RaiseLevel { stamp: Some(stamp()), level: scenario.level })).await?;
+    propose(world, limits::create_plans(&scenario.quota_clients)).await?;
     for number in 1..=circumstances.data_nodes {
         let home: PathBuf = home.join(format!("d{number}"));
         let node = Arc::new(DataNode::new(world.clone(), number, home));
@@ -127,27 +156,52 @@ async fn live(world: &World, first: FoundCluster, home: &Path) -> anyhow::Result
         }
         node.start()?;
     }
-    let until = Instant::now() + circumstances.troubled;
+    sleep(WARM_UP).await;
+    Ok(controls)
+}
+
+async fn live(world: &World, scenario: &Scenario, first: FoundCluster, home: &Path) -> anyhow::Result<Measurements> {
+    let circumstances = world.circumstances();
+    world.saw(&Event::Trouble(format!("{scenario:?}")));
+    let controls = start_cluster(world, scenario, first, home).await?;
+    let progress = tokio::spawn(progress::check(world.clone(), controls.clone()));
+    let clients = tokio::spawn(limits::run_clients(world.clone(), scenario.clone()));
+    let start = Instant::now();
+    let until = start + circumstances.troubled;
     let mut operators = JoinSet::new();
     for number in 1..=circumstances.operators {
         operators.spawn(Operator::new(world.clone(), number).run(until));
     }
-    Trouble::new(world.clone(), controls.clone()).run(until).await;
+    match &scenario.script {
+        Some(script) => {
+            for step in script {
+                sleep_until(start + step.start).await;
+                fault::inject(world, &controls, step.target, step.fault, until.min(start + step.end));
+            }
+        }
+        None => Trouble::new(world.clone(), controls.clone()).run(until).await,
+    }
+    sleep_until(until).await;
     mend(world, &controls).await;
     let ended = timeout(HEAL_MAX, async { while operators.join_next().await.is_some() {} }).await;
     if ended.is_err() {
         world.saw(&Event::NotHealed("a change that was asked for has no outcome".to_owned()));
-        return Ok(());
     }
+    let measurements = clients.await?;
+    progress.abort();
     rest(world, &controls).await;
-    Ok(())
+    Ok(measurements)
+}
+
+/// Returns the stamp of a command that the simulation itself proposes.
+pub(crate) fn stamp() -> Stamp {
+    Stamp { actor: "bootstrap".to_owned(), time_ms: clock::wall_ms(), ..Stamp::default() }
 }
 
 /// Registers a data node in the cluster's node table.
 async fn join(world: &World, node: &DataNode) -> anyhow::Result<()> {
-    let stamp = Stamp { actor: "bootstrap".to_owned(), time_ms: clock::wall_ms(), ..Stamp::default() };
     let node = Node { id: node.node_id(), role: "data".to_owned(), ..Node::default() };
-    propose(world, command::Kind::PutNode(PutNode { stamp: Some(stamp), node: Some(node) })).await
+    propose(world, command::Kind::PutNode(PutNode { stamp: Some(stamp()), node: Some(node) })).await
 }
 
 /// Commits a setup command, before any faults are injected.
@@ -197,12 +251,17 @@ async fn rest(world: &World, controls: &[Arc<Control>]) {
         while !world.data_nodes().iter().all(serves) {
             sleep(Duration::from_millis(500)).await;
         }
+        // Data nodes still return quota credits, so compare the states between two entries.
+        let applied = || world.running().into_iter().map(|running| *running.states.applied.borrow());
+        while applied().min() != applied().max() {
+            sleep(Duration::from_millis(10)).await;
+        }
     });
     if healed.await.is_err() {
         world.saw(&Event::NotHealed("the control plane does not come to rest".to_owned()));
         return;
     }
-    let keys = operator::all_keys(world.circumstances().operators);
+    let keys = operator::all_keys(1 + world.circumstances().operators);
     for control in controls {
         let tables = control.tables();
         let rows = tables.rows().iter().flat_map(|(key, value)| [key.as_slice(), value.as_slice()]);

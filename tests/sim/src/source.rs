@@ -6,18 +6,23 @@ use std::{
 };
 
 use openraft::async_runtime::Instant as _;
-use sluice_proto::raft::{SessionReport, SessionReportReply};
-use sluice_raft::Leadership;
+use prost::Message as _;
+use sluice_proto::raft::{Command, Outcome, SessionReport, SessionReportReply};
+use sluice_raft::{Leadership, ProposeError};
 use sluice_state::{MemoryTables, View};
-use sluice_sync::{BlockingMode, Source};
-use tokio::{sync::watch, time::timeout};
+use sluice_sync::{BlockingMode, Proposer, Source};
+use tokio::{
+    sync::watch,
+    time::{timeout, timeout_at},
+};
 use tonic::Status;
 
 use crate::{
     circumstances::Sabotage,
+    clock,
     control::{ELECTION_MAX, Member},
     pipe,
-    raft::{members::metrics_of, read},
+    raft::{members::metrics_of, read, types::EncodedCommand},
     world::World,
 };
 
@@ -31,6 +36,24 @@ pub(crate) struct SimSource {
 impl SimSource {
     pub(crate) fn new(world: World, member: Member) -> Self {
         Self { world, member }
+    }
+}
+
+impl Proposer for SimSource {
+    fn agreed_ms(&self) -> Option<u64> {
+        Some(clock::wall_ms())
+    }
+
+    async fn propose(&self, command: Command, deadline: Instant) -> Result<Outcome, ProposeError> {
+        let leadership = *self.member.leadership.borrow();
+        if !leadership.this {
+            return Err(ProposeError::NotLeader { leader: leadership.leader });
+        }
+        let write = self.member.core.client_write(EncodedCommand(command.encode_to_vec().into()));
+        match timeout_at(deadline.into(), write).await {
+            Ok(Ok(written)) => Ok(written.data.outcome),
+            Ok(Err(_)) | Err(_) => Err(ProposeError::Timeout),
+        }
     }
 }
 

@@ -9,7 +9,7 @@ use crate::{
     control::{Control, node},
     data::DataNode,
     event::Event,
-    life::Crash,
+    fault::{self, Fault, Target},
     network::Party,
     raft::members::metrics_of,
     world::World,
@@ -30,10 +30,13 @@ enum Kind {
     Join,
     CrashData,
     CutData,
+    ScaleDown,
+    Stall,
+    SlowLink,
 }
 
 /// The faults to draw from. Repeated entries are proportionally more likely.
-const KINDS: [Kind; 22] = [
+const KINDS: [Kind; 28] = [
     Kind::Crash,
     Kind::Crash,
     Kind::Crash,
@@ -56,6 +59,12 @@ const KINDS: [Kind; 22] = [
     Kind::CutData,
     Kind::CutData,
     Kind::CutData,
+    Kind::ScaleDown,
+    Kind::Stall,
+    Kind::Stall,
+    Kind::SlowLink,
+    Kind::SlowLink,
+    Kind::SlowLink,
 ];
 
 /// The range of fault durations.
@@ -78,28 +87,35 @@ impl Trouble {
     /// Injects random faults up to the deadline `until`.
     pub(crate) async fn run(&self, until: Instant) {
         loop {
-            sleep(self.world.dice().time(&self.world.circumstances().calm)).await;
+            let calm = self.world.dice().time(&self.world.circumstances().calm);
+            sleep(calm.min(until - Instant::now())).await;
             if Instant::now() >= until {
                 return;
             }
             if let Some(kind) = self.world.dice().one(&KINDS) {
-                self.make(*kind).await;
+                self.make(*kind, until).await;
             }
         }
     }
 
-    async fn make(&self, kind: Kind) {
+    async fn make(&self, kind: Kind, end: Instant) {
         let Some(control) = self.world.dice().one(&self.controls).cloned() else { return };
+        let dice = self.world.dice();
+        let control_node = Target::Control(control.raft_id());
+        let data_node = Target::Data(dice.number(1..=self.world.circumstances().data_nodes.max(1)));
+        let targets = [Target::Leader, control_node, Target::AllControl, data_node, data_node, Target::AllData];
+        let any_target = *dice.one(&targets).unwrap_or(&Target::Leader);
+        let crash = || if dice.chance(500) { Fault::PowerCut } else { Fault::Kill };
+        let briefly = |target, fault| self.inject(target, fault, end.min(Instant::now() + dice.time(&LASTS)));
         match kind {
-            Kind::Crash => self.crash(&control),
-            Kind::CrashAll => self.controls.iter().for_each(|control| self.crash(control)),
+            Kind::Crash => briefly(control_node, crash()),
+            Kind::CrashAll => {
+                self.controls.iter().for_each(|control| briefly(Target::Control(control.raft_id()), crash()))
+            }
             Kind::Isolate => self.isolate(&control),
             Kind::Split => self.split(),
             Kind::OneWay => self.one_way(&control),
-            Kind::SlowDisk => {
-                self.saw(format!("the disk of c{} is slow", control.raft_id()));
-                control.pace().slow_for(self.world.dice().time(&LASTS));
-            }
+            Kind::SlowDisk => briefly(control_node, Fault::SlowDisk),
             Kind::ClockJump => self.clock_jump(&control),
             Kind::Snapshot => {
                 if let Some(running) = self.world.control(control.raft_id()) {
@@ -110,8 +126,13 @@ impl Trouble {
             }
             Kind::Transfer => self.transfer(&control).await,
             Kind::Join => self.join(),
-            Kind::CrashData => self.crash_data(),
+            Kind::CrashData => briefly(data_node, crash()),
             Kind::CutData => self.cut_data(),
+            Kind::ScaleDown => self.inject(data_node, if dice.chance(500) { Fault::Stop } else { crash() }, end),
+            Kind::Stall => {
+                briefly(any_target, Fault::Stalls { ms: dice.number(100..=2_500), gap_ms: dice.number(50..=1_000) })
+            }
+            Kind::SlowLink => self.inject(any_target, Fault::SlowLink { round_trip_ms: dice.number(120..=500) }, end),
         }
     }
 
@@ -119,19 +140,8 @@ impl Trouble {
         self.world.saw(&Event::Trouble(what));
     }
 
-    fn crash(&self, control: &Arc<Control>) {
-        if !control.is_running() {
-            return;
-        }
-        let crash = if self.world.dice().chance(500) { Crash::PowerCut } else { Crash::Killed };
-        self.saw(format!("c{} is gone: {crash:?}", control.raft_id()));
-        control.crash(crash);
-        let (world, control) = (self.world.clone(), control.clone());
-        let after = world.dice().time(&LASTS);
-        tokio::spawn(async move {
-            sleep(after).await;
-            start(&world, &control).await;
-        });
+    fn inject(&self, target: Target, fault: Fault, until: Instant) {
+        fault::inject(&self.world, &self.controls, target, fault, until);
     }
 
     fn isolate(&self, control: &Control) {
@@ -174,21 +184,6 @@ impl Trouble {
 
     fn cut(&self, from: Party, to: Party) {
         self.world.network().cut(from, to);
-    }
-
-    fn crash_data(&self) {
-        let nodes = self.world.data_nodes();
-        let Some(node) = self.world.dice().one(&nodes).filter(|node| node.is_running()).cloned() else { return };
-        let crash = if self.world.dice().chance(500) { Crash::PowerCut } else { Crash::Killed };
-        self.saw(format!("{} is gone: {crash:?}", node.node_id()));
-        if let Err(error) = node.crash(crash) {
-            self.world.saw(&Event::NotHealed(format!("{} has no folder to start on: {error:#}", node.node_id())));
-        }
-        let (world, after) = (self.world.clone(), self.world.dice().time(&LASTS));
-        tokio::spawn(async move {
-            sleep(after).await;
-            start_data(&world, &node);
-        });
     }
 
     /// Partitions a random data node from some control nodes, in one or both directions.

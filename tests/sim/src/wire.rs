@@ -1,27 +1,33 @@
 //! The simulated transport from a data node to the control nodes.
 
-use std::sync::Arc;
+use std::{pin::Pin, sync::Arc, time::Duration};
 
-use sluice_follow::SyncTransport;
+use sluice_follow::{LimitTransport, SyncTransport};
 use sluice_identity::{IdentityError, RevocationList};
-use sluice_proto::sync::{FromControl, FromData};
+use sluice_proto::{
+    limit::{FromCoordinator, FromNode, SettleReply, SettleRequest},
+    sync::{FromControl, FromData},
+};
 use sluice_sync::Caller;
-use tokio::sync::mpsc;
-use tokio_stream::{StreamExt, wrappers::ReceiverStream};
+use tokio::time::timeout;
+use tokio_stream::{Stream, StreamExt, wrappers::ReceiverStream};
 use tonic::Status;
 
 use crate::{
     control::Running,
     data::DataNode,
-    network::End,
+    network::{End, NoAnswer},
     pipe::{self, Connection},
     world::World,
 };
 
-/// The capacity of a data node's send buffer, in messages.
-const OWN: usize = 4;
+/// The time after which the production transport stops dialing a host that does not respond.
+const CONNECT_TIMEOUT: Duration = Duration::from_secs(2);
 
-/// Opens configuration streams from a data node process to control nodes over the simulated network.
+type Responses<T> = Pin<Box<dyn Stream<Item = Result<T, Status>> + Send>>;
+
+/// Connects a data node process to control nodes over the simulated network.
+#[derive(Clone)]
 pub(crate) struct SimWire {
     pub(crate) world: World,
     pub(crate) this: End,
@@ -29,10 +35,33 @@ pub(crate) struct SimWire {
     pub(crate) revoked: RevocationList,
 }
 
+impl SimWire {
+    /// Opens a stream to the control node `control`, whose handler `serve` returns the responses. Calls `see` on each request.
+    async fn open<Request: Send + 'static, Response: Send + 'static>(
+        &self,
+        control: u64,
+        requests: ReceiverStream<Request>,
+        see: impl Fn(&Request) + Send + Sync + 'static,
+        serve: impl FnOnce(&Running, ReceiverStream<Result<Request, Status>>) -> Responses<Response> + Send + 'static,
+    ) -> Result<Responses<Response>, Status> {
+        let world = self.world.clone();
+        let data = self.this.clone();
+        let opened = self.world.call(&self.this, control, move |running| async move {
+            let connection = Connection::new(world, data.clone(), running.end());
+            let requests = connection.carry(data.clone(), running.end(), requests, see);
+            let responses = serve(&running, ReceiverStream::new(requests));
+            connection.carry(running.end(), data, responses, |_| {})
+        });
+        let opened = timeout(CONNECT_TIMEOUT, opened).await.unwrap_or(Err(NoAnswer::Broken));
+        let responses = ReceiverStream::new(opened.map_err(pipe::status)?);
+        Ok(Box::pin(responses.map(Result::flatten)))
+    }
+}
+
 impl SyncTransport for SimWire {
     /// A connection is represented by the Raft ID of the control node that it leads to.
     type Connection = u64;
-    type Incoming = ReceiverStream<Result<FromControl, Status>>;
+    type Incoming = Responses<FromControl>;
 
     fn connection(&self, address: &str) -> Result<u64, IdentityError> {
         let number = address.trim_start_matches('c').parse();
@@ -44,55 +73,43 @@ impl SyncTransport for SimWire {
     }
 
     async fn follow(&self, control: u64, outgoing: ReceiverStream<FromData>) -> Result<Self::Incoming, Status> {
-        let (world, this, node) = (self.world.clone(), self.this.clone(), self.node.clone());
-        let opened = self
-            .world
-            .call(&self.this, control, move |running| async move { open(world, this, node, running, outgoing) });
-        Ok(ReceiverStream::new(opened.await.map_err(pipe::status)?))
+        let node = self.node.clone();
+        let caller = Caller { node_id: node.node_id() };
+        let see = move |message: &FromData| node.says(message);
+        self.open(control, outgoing, see, |running, requests| {
+            Box::pin(ReceiverStream::new(running.sync.serve(requests, caller)))
+        })
+        .await
     }
 }
 
-/// Connects both directions of a stream that the control node has accepted.
-fn open(
-    world: World,
-    data: End,
-    node: Arc<DataNode>,
-    running: Running,
-    mut outgoing: ReceiverStream<FromData>,
-) -> mpsc::Receiver<Result<FromControl, Status>> {
-    let control = running.end();
-    let connection = Connection::new(world, data.clone(), control.clone());
-    let (own, said) = mpsc::channel(OWN);
-    let caller = Caller { node_id: node.node_id() };
-    let speaks = data.life.clone();
-    tokio::spawn(async move {
-        while let Some(Some(message)) = speaks.run(outgoing.next()).await {
-            if own.send(message).await.is_err() {
-                return;
-            }
-        }
-        // After a crash, drop unsent messages but leave the channel open, so that the peer sees no clean close.
-        if speaks.has_ended() {
-            own.closed().await;
-        }
-    });
-    let heard = connection.carry(data.clone(), control.clone(), said, move |message| node.says(message));
-    let answers = running.sync.serve(ReceiverStream::new(heard), caller);
-    let heard = connection.carry(control, data, answers, |_| {});
-    flatten(heard)
-}
+impl LimitTransport for SimWire {
+    type Connection = (Self, u64);
+    type Incoming = Responses<FromCoordinator>;
 
-/// Merges transport errors and the control node's responses into one stream of results.
-fn flatten(
-    mut heard: mpsc::Receiver<Result<Result<FromControl, Status>, Status>>,
-) -> mpsc::Receiver<Result<FromControl, Status>> {
-    let (told, hears) = mpsc::channel(1);
-    tokio::spawn(async move {
-        while let Some(message) = heard.recv().await {
-            if told.send(message.and_then(|message| message)).await.is_err() {
-                return;
-            }
+    fn connection(&self, address: &str) -> Option<(Self, u64)> {
+        Some((self.clone(), SyncTransport::connection(self, address).ok()?))
+    }
+
+    async fn share(
+        &self,
+        (_, control): (Self, u64),
+        outgoing: ReceiverStream<FromNode>,
+    ) -> Result<Self::Incoming, Status> {
+        let node = self.node.clone();
+        let node_id = node.node_id();
+        let see = move |_: &FromNode| node.activity().record_message();
+        self.open(control, outgoing, see, |running, requests| Box::pin(running.limits.open_stream(node_id, requests)))
+            .await
+    }
+
+    async fn settle((wire, control): (Self, u64), batch: SettleRequest) -> Result<SettleReply, Status> {
+        let node_id = wire.node.node_id();
+        let serve = |running: Running| async move { running.limits.settle_usage(node_id, batch).await };
+        let reply = wire.world.call(&wire.this, control, serve).await.map_err(pipe::status)??;
+        if reply.settled.is_some() {
+            wire.node.activity().record_commit();
         }
-    });
-    hears
+        Ok(reply)
+    }
 }

@@ -23,7 +23,7 @@ const REMEMBERED: usize = 60;
 /// An invariant violation.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Violation {
-    /// The name of the violated invariant, which matches its module name.
+    /// The name of the violated invariant or guarantee.
     pub invariant: &'static str,
     /// A description of the violation.
     pub what: String,
@@ -83,15 +83,25 @@ impl Witness {
             let seen = invariant.see(event);
             seen.err().map(|what| (invariant.name(), what))
         });
+        drop(notes);
         if let Some((invariant, what)) = broken {
-            let before = notes.last.iter().cloned().collect();
-            drop(notes);
-            self.broken.send_if_modified(|known| {
-                let first = known.is_none();
-                known.get_or_insert(Violation { invariant, what, at: now, before });
-                first
-            });
+            self.violated(invariant, what);
         }
+    }
+
+    /// Records a violation, unless there already is one.
+    pub(crate) fn violated(&self, invariant: &'static str, what: String) {
+        let before = self.notes().last.iter().cloned().collect();
+        self.broken.send_if_modified(|known| {
+            let first = known.is_none();
+            known.get_or_insert(Violation { invariant, what, at: self.now(), before });
+            first
+        });
+    }
+
+    /// Returns the first violation, if there is one.
+    pub(crate) fn violation(&self) -> Option<Violation> {
+        self.broken.borrow().clone()
     }
 
     /// Mixes a value and the current time into the hash that verifies that runs are deterministic. Records no event.

@@ -66,6 +66,18 @@ impl World {
         self.inner.data_nodes.lock().unwrap_or_else(PoisonError::into_inner).clone()
     }
 
+    /// The data node with this number, which starts at 1.
+    pub(crate) fn data_node(&self, number: u64) -> Option<Arc<DataNode>> {
+        self.data_nodes().into_iter().find(|node| node.party() == Party::Data(number))
+    }
+
+    /// The running control node that is the leader of the newest term.
+    pub(crate) fn leader(&self) -> Option<Running> {
+        let controls = self.controls();
+        let leaders = controls.values().filter(|running| running.leadership.borrow().this);
+        leaders.max_by_key(|running| running.leadership.borrow().term).cloned()
+    }
+
     pub(crate) fn add_data_node(&self, node: Arc<DataNode>) {
         self.inner.data_nodes.lock().unwrap_or_else(PoisonError::into_inner).push(node);
     }

@@ -3,12 +3,14 @@
 
 #![expect(clippy::unwrap_used, reason = "a test fails by panicking")]
 
+mod guarantees;
 mod mutations;
 mod processes;
+mod slow_links;
 
 use std::{env, path::Path, thread, time::Duration};
 
-use sluice_sim::{Circumstances, Report, Telling, run};
+use sluice_sim::{Circumstances, Outcome, Report, Scenario, Telling, run, run_scenario};
 
 use self::processes::{CHILD, SEED, hold, ran};
 
@@ -20,13 +22,33 @@ const MANY: u64 = 3_000;
 /// The real time after which a run is considered hung.
 const HANGS_AFTER: Duration = Duration::from_secs(180);
 
-/// Runs one simulation on a new thread in this process.
-fn in_process(seed: u64, telling: Telling, adjust: impl FnOnce(&mut Circumstances) + Send + 'static) -> Report {
-    let runtime = || tokio::runtime::Builder::new_current_thread().enable_time().start_paused(true).build();
+fn runtime() -> std::io::Result<tokio::runtime::Runtime> {
+    tokio::runtime::Builder::new_current_thread().enable_time().start_paused(true).build()
+}
+
+/// Calls `simulate` on a new thread, with a temporary directory.
+fn on_new_thread<T: Send + 'static>(simulate: impl FnOnce(&Path) -> anyhow::Result<T> + Send + 'static) -> T {
     let memory = Path::new("/dev/shm");
     let home = if memory.is_dir() { tempfile::tempdir_in(memory) } else { tempfile::tempdir() }.unwrap();
-    let path = home.path().to_owned();
-    thread::spawn(move || run(seed, telling, adjust, &path, runtime)).join().unwrap().unwrap()
+    thread::spawn(move || simulate(home.path())).join().unwrap().unwrap()
+}
+
+/// Runs one simulation with random faults in this process.
+fn in_process(seed: u64, telling: Telling, adjust: impl FnOnce(&mut Circumstances) + Send + 'static) -> Report {
+    on_new_thread(move |home| run(seed, telling, adjust, home, runtime))
+}
+
+/// Runs a scenario, and fails if it violates an invariant or a guarantee. `SEED` selects another seed, and prints the events.
+#[track_caller]
+fn verify(scenario: &Scenario) -> Outcome {
+    let seed = env::var(SEED).ok().map(|seed| seed.parse().unwrap());
+    let telling = if seed.is_some() { Telling::Everything } else { Telling::Quiet };
+    let copy = scenario.clone();
+    let outcome = on_new_thread(move |home| run_scenario(seed.unwrap_or(1), telling, |_| copy, home, runtime));
+    if let Some(violation) = &outcome.report.violation {
+        panic!("{}: {}\n{scenario:?}", violation.invariant, violation.what);
+    }
+    outcome
 }
 
 #[test]
