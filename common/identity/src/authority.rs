@@ -13,7 +13,7 @@ use rcgen::{
 use crate::{
     Host, IdentityError, NodeRole, Secret,
     secret::random_bytes,
-    tls::{ca_uri, cluster_of_ca, dns_name, node_uri, operator_uri},
+    tls::{self, ca_uri, cluster_of_ca, dns_name, node_uri, operator_uri},
 };
 
 const DAY: Duration = Duration::from_secs(24 * 60 * 60);
@@ -142,6 +142,23 @@ impl Authority {
         params.extended_key_usages = vec![ExtendedKeyUsagePurpose::ClientAuth];
         params.subject_alt_names = vec![uri_name(&operator_uri(&self.cluster_id, name))?];
         self.sign_as(request_pem, params, until)
+    }
+
+    /// Certifies the name and key of the CA `successor`, so that a node that trusts only this CA can verify its certificates.
+    ///
+    /// # Errors
+    /// `Certificate` if signing fails.
+    pub fn cross_sign(&self, successor: &Self) -> Result<String, IdentityError> {
+        const WHAT: &str = "the new CA's certificate";
+        let bundle = tls::certificates(&successor.ca_pem, WHAT)?;
+        let certificate = tls::parse(&bundle[0])?;
+        let name = certificate.subject().iter_common_name().find_map(|name| name.as_str().ok());
+        let name = name.ok_or_else(|| IdentityError::certificate(WHAT, "it has no common name"))?;
+        let mut params = params(&self.cluster_id, name, SystemTime::now() + CA_VALIDITY)?;
+        // Each later rotation adds a certificate to the path.
+        params.is_ca = IsCa::Ca(BasicConstraints::Unconstrained);
+        params.key_usages = vec![KeyUsagePurpose::KeyCertSign];
+        Ok(params.signed_by(successor.issuer.key(), &self.issuer).map_err(failure(WHAT))?.pem())
     }
 
     /// Issues a test certificate whose identity URI may contradict its DNS name.

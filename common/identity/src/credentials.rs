@@ -16,7 +16,9 @@ use rustls::{
 };
 use x509_parser::{prelude::FromDer as _, time::ASN1Time};
 
-use crate::{IdentityError, Secret, authority::CLOCK_ALLOWANCE, tls, trusted_cas::TrustedCas};
+use crate::{
+    IdentityError, Secret, admission::CROSS_CERTIFICATES_ALPN, authority::CLOCK_ALLOWANCE, tls, trusted_cas::TrustedCas,
+};
 
 /// A node's certificate and private key. Clones share them, and see a replacement.
 #[derive(Clone)]
@@ -80,6 +82,17 @@ impl Credentials {
     /// Returns the certificate's validity period.
     pub fn validity(&self) -> Validity {
         self.current().validity
+    }
+
+    /// Returns the certificate in DER.
+    pub fn certificate_der(&self) -> Vec<u8> {
+        self.current().certified.cert.first().map(|certificate| certificate.to_vec()).unwrap_or_default()
+    }
+
+    /// Sets the PEM-encoded cross-certificates that listeners present for an [admission check](crate::admission).
+    pub fn set_cross_certificates(&self, pems: &[String]) {
+        let certificates = pems.iter().filter_map(|pem| tls::certificates(pem, "a cross-certificate").ok());
+        self.cas.set_cross_certificates(certificates.flatten().collect());
     }
 
     /// Returns the certificate followed by the key, as one PEM file.
@@ -168,8 +181,12 @@ impl Validity {
 }
 
 impl ResolvesServerCert for Credentials {
-    fn resolve(&self, _hello: ClientHello<'_>) -> Option<Arc<CertifiedKey>> {
-        Some(self.current().certified.clone())
+    fn resolve(&self, hello: ClientHello<'_>) -> Option<Arc<CertifiedKey>> {
+        let mut certified = self.certified_key();
+        if hello.alpn().is_some_and(|mut protocols| protocols.any(|protocol| protocol == CROSS_CERTIFICATES_ALPN)) {
+            Arc::make_mut(&mut certified).cert.extend(self.cas.cross_certificates());
+        }
+        Some(certified)
     }
 }
 

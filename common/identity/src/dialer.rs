@@ -18,6 +18,7 @@ use crate::{
     Channel, Connection, ConnectionPeer, Credentials, Identity, IdentityError, JoinToken, NodeRole, Proof,
     RevocationList, Secret, Trust,
     address::{Address, Scheme},
+    admission::CROSS_CERTIFICATES_ALPN,
     layers::{CLUSTER_HEADER, NODE_HEADER, ROLE_HEADER},
     tls,
     trusted_cas::TrustedCas,
@@ -94,6 +95,8 @@ struct Tls {
     cas: TrustedCas,
     own: Option<Credentials>,
     cluster_id: Arc<str>,
+    /// Whether `http://` addresses are rejected even on loopback.
+    is_required: bool,
 }
 
 /// The identity that a TLS server must have, and the settings that verify it.
@@ -132,8 +135,26 @@ impl Dialer {
             cas: credentials.cas.clone(),
             own: Some(credentials.clone()),
             cluster_id: identity.cluster_id.as_str().into(),
+            is_required: false,
         });
         Ok(Self { tls, stated: Arc::default(), proof: Arc::default(), plaintext, revoked: RevocationList::default() })
+    }
+
+    /// Returns a dialer for an [admission check](crate::admission) of the node `identity`. It presents no certificate, and verifies
+    /// servers against the CAs that the node trusts now.
+    ///
+    /// # Errors
+    /// `Certificate` if the node has no usable CA.
+    pub fn for_admission_check(&self, identity: &Identity) -> Result<Self, IdentityError> {
+        let Trust::Tls { ca_pem, credentials } = &identity.trust else {
+            return Err(IdentityError::certificate("the cluster CA's certificate", "this cluster does not use TLS"));
+        };
+        let installed = credentials.cas.installed();
+        let mut config = tls::client_config(installed.as_deref().unwrap_or(ca_pem), None)?;
+        Arc::make_mut(&mut config).alpn_protocols.push(CROSS_CERTIFICATES_ALPN.to_vec());
+        let cluster_id = identity.cluster_id.as_str().into();
+        let tls = Tls { config, cas: TrustedCas::default(), own: None, cluster_id, is_required: true };
+        Ok(Self { tls: Some(tls), ..self.clone() })
     }
 
     /// Rejects TLS servers in `revoked`, including nodes that are added to it later.
@@ -189,6 +210,7 @@ impl Dialer {
                 cas: TrustedCas::default(),
                 own,
                 cluster_id: tls::cluster_of_ca(pem)?.into(),
+                is_required: false,
             }),
         };
         Ok(Self { tls, stated: Arc::default(), proof, plaintext, revoked: RevocationList::default() })
@@ -253,7 +275,9 @@ impl Dialer {
         match (&self.tls, target.scheme) {
             (Some(tls), Scheme::Unspecified | Scheme::Https) => Ok(Some(tls)),
             // An operator may hold a CA file and still speak to a plaintext cluster on this machine.
-            (Some(_), Scheme::Http) if !target.is_loopback() => scheme("TLS is required; use an https:// address"),
+            (Some(tls), Scheme::Http) if tls.is_required || !target.is_loopback() => {
+                scheme("TLS is required; use an https:// address")
+            }
             (None, Scheme::Https) => scheme(
                 "no CA certificate is configured to verify the cluster; pass it with --ca-file, or pass \
                  --join-token-file if this node is joining the cluster",
@@ -328,7 +352,7 @@ async fn connect(
     let stream = tokio::time::timeout(tcp_timeout, TcpStream::connect((target.host.as_str(), target.port))).await??;
     stream.set_nodelay(true)?;
     let address = stream.peer_addr()?;
-    let Some(ExpectedServer { settings: Tls { config, cas, own, cluster_id }, role, name }) = wanted else {
+    let Some(ExpectedServer { settings: Tls { config, cas, own, cluster_id, .. }, role, name }) = wanted else {
         // A `.localhost` name could resolve to a remote address, so check the actual peer.
         if plaintext == Plaintext::LoopbackOnly && !address.ip().is_loopback() {
             let refused = IdentityError::PlaintextOffLoopback { address: address.to_string() };

@@ -3,11 +3,14 @@
 //! Files are replaced atomically, and the private key and identity file have mode 0600. The certificate and key share one file, so they
 //! always match.
 
-use std::path::{Path, PathBuf};
+use std::{
+    io::ErrorKind,
+    path::{Path, PathBuf},
+};
 
 use serde::{Deserialize, Serialize};
 
-use crate::{Credentials, IdentityError, NodeRole, Secret, files, tls, write_public, write_secret};
+use crate::{Credentials, IdentityError, NodeRole, Secret, files, integrity, write_public, write_secret};
 
 /// The file with the node's IDs and role. It is written last, so its presence means that the other files are complete.
 pub(crate) const IDENTITY_FILE: &str = "identity.json";
@@ -96,9 +99,12 @@ impl Identity {
         let stored: Stored = serde_json::from_str(&text).map_err(|error| malformed(error.to_string()))?;
         let role = NodeRole::parse(&stored.role)
             .ok_or_else(|| malformed(format!("the node's role must be control or data, found {:?}", stored.role)))?;
-        let trust = if stored.plaintext { Trust::Plaintext } else { load_tls(directory)? };
-        let Stored { node_id, cluster_id, raft_id, .. } = stored;
-        Ok(Some(Self { node_id, cluster_id, role, raft_id, trust }))
+        let Stored { node_id, cluster_id, raft_id, plaintext, .. } = stored;
+        let mut identity = Self { node_id, cluster_id, role, raft_id, trust: Trust::Plaintext };
+        if !plaintext {
+            identity.trust = load_tls(directory, &identity)?;
+        }
+        Ok(Some(identity))
     }
 
     /// Saves the identity in `directory`, creating the directory if necessary.
@@ -128,21 +134,35 @@ impl Identity {
     }
 }
 
-fn load_tls(directory: &Path) -> Result<Trust, IdentityError> {
+fn load_tls(directory: &Path, identity: &Identity) -> Result<Trust, IdentityError> {
     let path = directory.join(CREDENTIALS_FILE);
-    let pem = files::read(&path)?;
+    let malformed = |error: IdentityError| IdentityError::Malformed {
+        path: path.clone(),
+        expected: "a node's certificate and its private key",
+        reason: error.to_string(),
+    };
+    let pem = read_pem(&path)?;
     // The certificate and key parsers each ignore the other's PEM blocks.
-    let credentials = Credentials::new(&pem, Secret::new(pem.clone())).map_err(|failure| {
-        let expected = "a node's certificate and its private key";
-        IdentityError::Malformed { path, expected, reason: failure.to_string() }
+    let credentials = Credentials::new(&pem, Secret::new(pem.clone())).map_err(malformed)?;
+    let ca_path = directory.join(CA_FILE);
+    let ca_pem = read_pem(&ca_path)?;
+    integrity::verify_cas(&ca_pem, &identity.cluster_id).map_err(|error| IdentityError::Malformed {
+        path: ca_path,
+        expected: "the certificate of a cluster's CA",
+        reason: error.to_string(),
     })?;
-    let path = directory.join(CA_FILE);
-    let ca_pem = files::read(&path)?;
-    tls::cluster_of_ca(&ca_pem).map_err(|failure| {
-        let expected = "the certificate of a cluster's CA";
-        IdentityError::Malformed { path, expected, reason: failure.to_string() }
-    })?;
+    integrity::verify_node(&credentials, &ca_pem, identity).map_err(malformed)?;
     Ok(Trust::Tls { ca_pem, credentials })
+}
+
+/// Reads a PEM file. Invalid UTF-8 is reported like any other damage.
+fn read_pem(path: &Path) -> Result<String, IdentityError> {
+    files::read(path).map_err(|error| match error {
+        IdentityError::File { path, source, .. } if source.kind() == ErrorKind::InvalidData => {
+            IdentityError::Malformed { path, expected: "PEM text", reason: source.to_string() }
+        }
+        other => other,
+    })
 }
 
 impl Credentials {

@@ -19,6 +19,7 @@
 //! - A node's private key never leaves the node, and renewing its certificate closes no connections.
 
 mod address;
+pub mod admission;
 mod authority;
 mod backoff;
 mod bootstrap;
@@ -34,6 +35,7 @@ mod error;
 mod files;
 mod host;
 mod identity;
+mod integrity;
 mod join;
 mod join_token;
 mod keyring;

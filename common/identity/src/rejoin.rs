@@ -2,14 +2,11 @@
 //!
 //! The join token authorizes the request, and a signature by the key of the old certificate identifies the node. Neither suffices alone.
 
-use std::{
-    path::Path,
-    time::{Duration, SystemTime},
-};
+use std::{path::Path, time::SystemTime};
 
 use ring::signature::{ECDSA_P256_SHA256_ASN1, UnparsedPublicKey};
 use rustls::SignatureScheme;
-use rustls_pki_types::{CertificateDer, UnixTime};
+use rustls_pki_types::CertificateDer;
 use sluice_proto::admin::JoinRequest;
 use x509_parser::{certificate::X509Certificate, prelude::FromDer as _};
 
@@ -50,7 +47,7 @@ pub(crate) fn sign(request: &mut JoinRequest, previous: &Credentials) -> Result<
     let signer = signer.ok_or_else(|| IdentityError::certificate(WHAT, "its key is not an ECDSA P-256 key"))?;
     request.previous_key_signature =
         signer.sign(&signed_message(request)).map_err(|error| IdentityError::certificate(WHAT, error))?;
-    request.previous_certificate = certified.cert.first().map(|certificate| certificate.to_vec()).unwrap_or_default();
+    request.previous_certificate = previous.certificate_der();
     Ok(())
 }
 
@@ -62,8 +59,7 @@ pub fn verify_rejoin(request: &JoinRequest, cluster_id: &str, ca_pem: &str) -> R
     let certificate = CertificateDer::from(request.previous_certificate.as_slice());
     let (_, parsed) =
         X509Certificate::from_der(&certificate).map_err(|error| IdentityError::certificate(WHAT, error))?;
-    let issued = Duration::from_secs(u64::try_from(parsed.validity().not_before.timestamp()).unwrap_or(0));
-    tls::verify(ca_pem, &certificate, UnixTime::since_unix_epoch(issued))?;
+    tls::verify_issuer(ca_pem, &certificate)?;
     UnparsedPublicKey::new(&ECDSA_P256_SHA256_ASN1, &*parsed.public_key().subject_public_key.data)
         .verify(&signed_message(request), &request.previous_key_signature)
         .map_err(|_| IdentityError::certificate(WHAT, "its key has not signed this request"))?;
@@ -72,6 +68,8 @@ pub fn verify_rejoin(request: &JoinRequest, cluster_id: &str, ca_pem: &str) -> R
 
 #[cfg(test)]
 mod tests {
+    use std::time::Duration;
+
     use super::*;
     use crate::{Authority, NodeNames, certificate_request};
 

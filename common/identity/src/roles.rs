@@ -177,6 +177,7 @@ pub const METHODS: &[Method] = &[
     row("/sluice.admin.v1.Cluster/RemoveNode", ADMIN, MethodRouting::Leader, SMALL),
     row("/sluice.admin.v1.Cluster/TransferLeader", ADMIN, MethodRouting::Leader, SMALL),
     row("/sluice.sync.v1.Sync/Follow", DATA, MethodRouting::Local, AS_IT_COMES),
+    row("/sluice.sync.v1.Admission/Check", &[Role::Anonymous], MethodRouting::Leader, SMALL),
     row("/sluice.sync.v1.FunctionCalls/Manage", DATA, MethodRouting::Local, FUNCTION_CALL),
     row("/sluice.sync.v1.FunctionCalls/ReadParameters", DATA, MethodRouting::Local, SMALL),
     row("/sluice.sync.v1.FunctionCalls/RespondToStack", DATA, MethodRouting::Local, SMALL),

@@ -3,7 +3,7 @@
 //! The ring provider is passed explicitly, never installed globally. gRPC requires TLS 1.3. Servers are verified by the DNS name
 //! `{role}.{cluster-id}.sluice.internal`, and a peer's identity comes from its certificate's URI.
 
-use std::sync::Arc;
+use std::{sync::Arc, time::Duration};
 
 use rustls::{
     ClientConfig, RootCertStore, ServerConfig,
@@ -16,7 +16,7 @@ use rustls_pki_types::{
     CertificateDer, PrivateKeyDer, ServerName, UnixTime,
     pem::{self, PemObject as _},
 };
-use x509_parser::{extensions::GeneralName, prelude::FromDer as _};
+use x509_parser::{certificate::X509Certificate, extensions::GeneralName, prelude::FromDer as _};
 
 use crate::{Credentials, IdentityError, ListenerKind, NodeRole, OperatorCertificate, Peer, Secret};
 
@@ -110,6 +110,18 @@ pub(crate) fn verify(ca_pem: &str, certificate: &CertificateDer<'_>, time: UnixT
     verified.map(drop).map_err(|error| IdentityError::certificate("the certificate", error))
 }
 
+/// Checks that a CA in `ca_pem` has signed the certificate, which need not be valid now.
+pub(crate) fn verify_issuer(ca_pem: &str, certificate: &CertificateDer<'_>) -> Result<(), IdentityError> {
+    let not_before = parse(certificate)?.validity().not_before.timestamp();
+    let issued = Duration::from_secs(u64::try_from(not_before).unwrap_or(0));
+    verify(ca_pem, certificate, UnixTime::since_unix_epoch(issued))
+}
+
+pub(crate) fn parse(der: &[u8]) -> Result<X509Certificate<'_>, IdentityError> {
+    let parsed = X509Certificate::from_der(der);
+    parsed.map(|(_, certificate)| certificate).map_err(|error| IdentityError::certificate("a certificate", error))
+}
+
 /// Returns the identity of the node in a verified certificate.
 pub(crate) fn peer_of(certificate: &CertificateDer<'_>) -> Result<Peer, IdentityError> {
     let uri = sluice_uri(certificate, "the peer's certificate")?;
@@ -171,15 +183,13 @@ pub(crate) fn cluster_of_ca(ca_pem: &str) -> Result<String, IdentityError> {
 
 /// Hex of the serial number of a certificate.
 fn serial_of(certificate: &CertificateDer<'_>) -> Result<String, IdentityError> {
-    let (_, parsed) = x509_parser::certificate::X509Certificate::from_der(certificate)
-        .map_err(|error| IdentityError::certificate("a certificate", error))?;
-    Ok(hex::encode(parsed.raw_serial()))
+    Ok(hex::encode(parse(certificate)?.raw_serial()))
 }
 
 /// Returns a certificate's `sluice://` URI, without the scheme.
 fn sluice_uri(certificate: &CertificateDer<'_>, what: &'static str) -> Result<String, IdentityError> {
-    let (_, parsed) = x509_parser::certificate::X509Certificate::from_der(certificate)
-        .map_err(|error| IdentityError::certificate(what, error))?;
+    let (_, parsed) =
+        X509Certificate::from_der(certificate).map_err(|error| IdentityError::certificate(what, error))?;
     let names = parsed.subject_alternative_name().map_err(|error| IdentityError::certificate(what, error))?;
     names
         .iter()

@@ -1,5 +1,6 @@
 //! Tests authentication and authorization over real loopback connections.
 
+mod admission;
 mod impersonation;
 
 use std::{

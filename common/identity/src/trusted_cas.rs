@@ -29,6 +29,8 @@ struct State {
     /// The newest bundle received from the cluster. It is saved before it is installed.
     offered: String,
     next_retirement: Arc<OnceLock<Instant>>,
+    /// On a control node, the certificates that link earlier CAs to the current one.
+    cross_certificates: Vec<CertificateDer<'static>>,
 }
 
 impl TrustedCas {
@@ -61,6 +63,14 @@ impl TrustedCas {
             std::mem::take(&mut state.next_retirement).get_or_init(Instant::now);
         }
         Ok(())
+    }
+
+    pub(crate) fn cross_certificates(&self) -> Vec<CertificateDer<'static>> {
+        self.state().cross_certificates.clone()
+    }
+
+    pub(crate) fn set_cross_certificates(&self, certificates: Vec<CertificateDer<'static>>) {
+        self.state().cross_certificates = certificates;
     }
 
     /// Watches for the next retirement of a CA. Call it before [`Self::installed`], so that none is missed.

@@ -32,8 +32,11 @@ async fn offer_ca_bundles(raft: &Raft, renewal: &Renewal) {
     let mut offered = String::new();
     let mut changes = raft.changes();
     loop {
-        let bundle = raft.view().cluster().unwrap_or_default().ca_certificate_pem;
+        let cluster = raft.view().cluster().unwrap_or_default();
+        let bundle = cluster.ca_certificate_pem;
         if bundle != offered {
+            let rotation = cluster.ca_rotation.unwrap_or_default();
+            renewal.credentials().set_cross_certificates(&rotation.cross_certificate_pems);
             renewal.offer_ca_bundle(&bundle);
             offered = bundle;
         }

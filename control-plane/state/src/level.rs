@@ -8,8 +8,8 @@ use sluice_model::{LEVEL, catalog::describe, level, team};
 use sluice_proto::{
     model::Ownership,
     raft::{
-        AuditCall, Change, Command, PutNode, PutRow, RowChange, RowRef, Settlement, Table, UseJoinToken, command::Kind,
-        row_change,
+        AuditCall, Change, Command, PutNode, PutRow, RowChange, RowRef, Settlement, Table, UpdateKeys, UseJoinToken,
+        command::Kind, row_change, update_keys,
     },
 };
 
@@ -77,10 +77,16 @@ fn level_of_kind(command: &Command) -> u32 {
             | Kind::SettleUsage(_)
             | Kind::GrantUsage(_),
         ) => level::FIRST,
+        Some(Kind::UpdateKeys(update)) if has_cross_certificates(update) => level::FIFTH,
         Some(Kind::ResetTime(_) | Kind::UpdateKeys(_)) => level::THIRD,
         Some(Kind::Probe(_)) => level::NEXT,
         None => LEVEL + 1,
     }
+}
+
+fn has_cross_certificates(update: &UpdateKeys) -> bool {
+    let Some(update_keys::Step::SetAuthority(set)) = &update.step else { return false };
+    set.rotation.as_ref().is_some_and(|rotation| !rotation.cross_certificate_pems.is_empty())
 }
 
 fn has_caller_fields(settlement: &Settlement) -> bool {

@@ -46,7 +46,7 @@ use tokio_util::{
 use tracing::{info, warn};
 
 use crate::{
-    cluster::configuration::Configuration,
+    cluster::{admission::AdmissionState, configuration::Configuration},
     connection::{ConnectionLimits, flood_guard::FloodLimits, handshake::ProxyHeader, watchdog::ClientTimeouts},
     error::StartFailure,
     listener::Addresses,
@@ -189,6 +189,7 @@ impl DataNode {
         let proxies = shared.gateway.trusted_proxies.clone();
         let report = Arc::new(NodeReport {
             lifecycle: watched,
+            admission: configuration.watch_admission(&settings, &tasks, &stop),
             source: configuration.source(),
             cores: cores.iter().map(|core| Arc::clone(&core.tally)).collect(),
             function_metrics: export_function_metrics(host.as_ref(), &exporters, &shared, &tasks, &stop),
@@ -267,6 +268,7 @@ impl DataNode {
     /// Drains the node, then stops it.
     pub async fn shutdown(self) {
         drop(self.obeying);
+        self.configuration.report_draining();
         if let Some(peers) = &self.peers {
             peers.leave();
         }
@@ -449,6 +451,7 @@ async fn every(pause: Duration, stop: CancellationToken, act: impl Fn()) {
 /// Supplies the node's readiness and metrics to `/readyz` and `/metrics`.
 struct NodeReport {
     lifecycle: watch::Receiver<Lifecycle>,
+    admission: AdmissionState,
     source: Arc<dyn SnapshotSource>,
     cores: Vec<Arc<CoreCounters>>,
     shared: Arc<Shared>,
@@ -461,6 +464,9 @@ impl Report for NodeReport {
     fn not_ready(&self) -> Option<&'static str> {
         if *self.lifecycle.borrow() != Lifecycle::Serving {
             return Some("the node is draining");
+        }
+        if self.admission.is_unready() {
+            return Some("the cluster rejects this node; its log has the cause and the repair");
         }
         self.source.load().is_none().then_some("the node has no configuration yet")
     }

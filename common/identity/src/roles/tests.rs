@@ -115,6 +115,7 @@ const EXPECTED: &[(&str, &[&str])] = &[
             "admin.v1.Fleet/Drain",
         ],
     ),
+    ("anonymous", &["sync.v1.Admission/Check"]),
     ("admin anonymous", &["admin.v1.Cluster/Join"]),
     ("viewer deployer admin data", &["admin.v1.Functions/DownloadCode"]),
     ("control data", &["admin.v1.Cluster/Renew"]),

@@ -283,6 +283,7 @@ pub(crate) fn routes<R: Replica>(admin: &Admin<R>) -> Routes {
         .add_service(FleetServer::new(admin.clone()))
         .add_service(ClusterServer::new(admin.clone()))
         .add_service(sluice_rpc::admin::rotations_server::RotationsServer::new(admin.clone()))
+        .add_service(sluice_rpc::sync::admission_server::AdmissionServer::new(admin.clone()))
         .add_service(ClusterTimeServer::new(admin.clone()))
         .add_service(ProblemsServer::new(admin.clone()))
         .add_service(OperatorsServer::new(admin.clone()))

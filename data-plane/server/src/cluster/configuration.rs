@@ -26,10 +26,12 @@ use tokio::{
     sync::{mpsc, watch},
     time::timeout,
 };
+use tokio_util::{sync::CancellationToken, task::TaskTracker};
 use tracing::{info, warn};
 
 use crate::{
     cluster::{
+        admission::{AdmissionState, ClusterAdmission},
         code_source::ClusterCodeSource,
         data_dir_lock::{DataDirLock, FolderFailure},
     },
@@ -195,6 +197,25 @@ impl Configuration {
         self.follower.as_ref()?.control_nodes()
     }
 
+    /// Starts checking whether the cluster rejects this node. A standalone node is never rejected.
+    pub(crate) fn watch_admission(
+        &self,
+        settings: &Settings,
+        tasks: &TaskTracker,
+        stop: &CancellationToken,
+    ) -> AdmissionState {
+        let state = AdmissionState::default();
+        if let Some(follower) = &self.follower
+            && let Some(nodes) = follower.control_nodes()
+            && let Some((identity, dialer)) = self.member()
+        {
+            let location = settings.edge_location.clone();
+            let source = ClusterAdmission::new(identity, dialer, nodes, control_addresses(settings), location);
+            tasks.spawn(stop.clone().run_until_cancelled_owned(state.clone().run(source, follower.status())));
+        }
+        state
+    }
+
     /// Returns the source of uploaded function code; `None` for a node that follows no cluster.
     pub(crate) fn code_source(&self, settings: &Settings) -> Option<Arc<dyn CodeSource>> {
         let configured = settings.follow.iter().chain(&settings.join).cloned().collect();
@@ -210,6 +231,16 @@ impl Configuration {
     /// Returns the channels that receive the cluster's commands (such as drain) and report the node's status. `None` for a standalone node.
     pub(crate) fn orders(&self) -> Option<(watch::Receiver<NodeCommand>, watch::Sender<DrainState>)> {
         self.follower.as_ref().map(|follower| (follower.orders(), follower.standing()))
+    }
+
+    /// Reports that the node no longer takes new clients, so that a rejected node does not rely on it.
+    pub(crate) fn report_draining(&self) {
+        let Some(follower) = &self.follower else { return };
+        follower.standing().send_modify(|state| {
+            if *state == DrainState::Serving {
+                *state = DrainState::Draining;
+            }
+        });
     }
 
     /// Takes the receiver of test invocations from control nodes. Returns `None` on later calls and for a standalone node.

@@ -1,5 +1,6 @@
 //! The `Cluster` service: membership, join tokens, node certificates and the cluster key.
 
+mod admission;
 mod advertised;
 mod decommission;
 mod join;

@@ -6,7 +6,7 @@
 use std::time::{Duration, Instant};
 
 use sluice_identity::{Authority, NodeRole, Sealer, ca_bundle};
-use sluice_model::Diagnostic;
+use sluice_model::{Diagnostic, level};
 use sluice_plan::{
     StateView,
     error::{AdminError, Reason},
@@ -94,6 +94,14 @@ fn start<R: Replica>(admin: &Admin<R>, view: &StateView, cluster: &ClusterRow) -
     let sealer = Sealer::under(admin.secrets.keys(), &view.sealing_key()).map_err(unavailable)?;
     let (new_ca_pem, sealed_new_ca_key) =
         Authority::generate_sealed(&cluster.cluster_id, version, &sealer).map_err(unavailable)?;
+    let mut cross_certificate_pems = previous.cross_certificate_pems;
+    if view.level() >= level::FIFTH {
+        let keys = admin.secrets.keys();
+        let current = Authority::unseal(keys, &current_pem, &cluster.sealed_ca_key).map_err(unavailable)?;
+        let new = Authority::unseal(keys, &new_ca_pem, &sealed_new_ca_key).map_err(unavailable)?;
+        cross_certificate_pems.insert(0, current.cross_sign(&new).map_err(unavailable)?);
+        cross_certificate_pems.truncate(OLD_CAS_MAX);
+    }
     let serials = view.operators().into_iter().map(|operator| operator.certificate_serial);
     Ok(CaRotation {
         phase: Phase::Overlap.into(),
@@ -102,6 +110,7 @@ fn start<R: Replica>(admin: &Admin<R>, view: &StateView, cluster: &ClusterRow) -
         sealed_new_ca_key,
         old_ca_pems: std::iter::once(current_pem).chain(previous.old_ca_pems).take(OLD_CAS_MAX).collect(),
         operator_serials: serials.filter(|serial| !serial.is_empty()).collect(),
+        cross_certificate_pems,
         ..CaRotation::default()
     })
 }
