@@ -49,6 +49,7 @@ pub use crate::{
     base_path::BasePath,
     http::ImportedHttpApi,
     schema::{each_reference, model_at},
+    text::count_nodes,
     write::{Extensions, Format, Written, write, write_http},
 };
 use crate::{

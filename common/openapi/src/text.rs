@@ -8,7 +8,7 @@ use crate::{
     node::Dialect,
     source::{
         self, Resolver, Syntax, SyntaxError,
-        outline::{self, Expectation, Outline, Shape},
+        outline::{self, Expectation, NodeCounts, Outline, Shape},
     },
 };
 
@@ -40,6 +40,13 @@ pub(crate) fn parse(bytes: &[u8], file_name: &str, resolver: &mut Resolver<'_>) 
         return Err(if tree.get("Resources").is_some() { error.hint(template) } else { error });
     }
     Ok(resolver.resolve(tree, ""))
+}
+
+/// Counts the nodes of an OpenAPI file without loading it. Returns `None` for a file that is malformed, has too many values or is not an
+/// API description. An import rejects such a file before loading it, unless it is small.
+pub fn count_nodes(bytes: &[u8], file_name: &str) -> Option<NodeCounts> {
+    let text = sluice_model::text::decode(bytes).ok()?;
+    outline::scan(&text, syntax(&text, file_name), &mut ApiDescription).ok()
 }
 
 fn syntax(text: &str, file_name: &str) -> Syntax {

@@ -41,6 +41,7 @@ pub use entry::{
     stack_store::{StackSnapshot, StackStore},
 };
 pub use node::function_hosts::FUNCTION_HOSTS_METADATA;
+pub use node::import_memory::{ImportMemory, ImportReservation};
 pub use node::sessions::{HeldTokens, Sessions, Wanted};
 pub use outside::{
     OutsideBody, OutsideClient, OutsideError, OutsideParameter, ParametersBelowPath, S3Request, StagingChange,

@@ -1,5 +1,6 @@
 //! The types that describe an AWS service and its operations.
 
+pub(crate) mod import_memory;
 mod lenient;
 pub(crate) mod request_tags;
 

@@ -106,7 +106,7 @@ class ControlNodes:
         path.write_text(json.dumps({"Version": "2012-10-17", "Statement": statements}))
         return path
 
-    def client(self, service, key, node=-1):
+    def client(self, service, key, node=-1, read_timeout=60):
         """Returns a client of the last node, which forwards changes to the leader if there are several."""
         return self._session.client(
             service,
@@ -115,7 +115,7 @@ class ControlNodes:
             aws_access_key_id=key["accessKeyId"],
             aws_secret_access_key=key["secretAccessKey"],
             aws_session_token=key.get("sessionToken"),
-            config=Config(retries={"total_max_attempts": 1}, inject_host_prefix=False, parameter_validation=False),
+            config=Config(retries={"total_max_attempts": 1}, inject_host_prefix=False, parameter_validation=False, read_timeout=read_timeout),
         )
 
 

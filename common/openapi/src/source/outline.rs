@@ -132,17 +132,38 @@ pub fn check<E: Expectation>(text: &str, syntax: Syntax, expectation: &mut E) ->
     if text.len() <= SMALL_FILE_BYTES {
         return Ok(());
     }
+    scan(text, syntax, expectation).map(drop)
+}
+
+/// The numbers of a file's nodes, from which callers estimate the memory for loading it.
+#[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
+#[non_exhaustive]
+pub struct NodeCounts {
+    /// All keys and values.
+    pub values: usize,
+    /// The lists and mappings.
+    pub collections: usize,
+    /// The lists and mappings two or three levels below the root. In an API description, these are paths, operations and components.
+    pub definitions: usize,
+    /// The YAML aliases. The other numbers do not include their expansion.
+    pub aliases: usize,
+}
+
+/// Like [`check`], for a file of any size. Also counts its nodes.
+pub(crate) fn scan<E: Expectation>(text: &str, syntax: Syntax, expectation: &mut E) -> Result<NodeCounts, E::Error> {
     if !E::KEYWORDS.iter().any(|keyword| text.contains(keyword)) || starts_with_scalar(text, syntax) {
         return Err(expectation.wrong_kind());
     }
-    let mut scanner = Scanner { expectation, rejection: None, outlines: Default::default(), depth: 0, values: 0 };
+    let mut scanner =
+        Scanner { expectation, rejection: None, outlines: Default::default(), depth: 0, counts: NodeCounts::default() };
     parse(text, syntax, &mut scanner).map_err(|error| scanner.rejection.take().unwrap_or_else(|| error.into()))?;
-    let (values, limit) = (scanner.values, VALUES_BASE + text.len() / BYTES_PER_VALUE);
+    let values = scanner.counts.values;
+    let limit = VALUES_BASE + text.len() / BYTES_PER_VALUE;
     if values > limit {
         let message = format!("the file has {values} keys and values, but the limit for its size is {limit}");
         return Err(scanner.expectation.too_large(message));
     }
-    Ok(())
+    Ok(scanner.counts)
 }
 
 /// Returns whether the file's root is a scalar, judging by its first lines. This detects CSV and log files before the YAML parser copies
@@ -172,7 +193,7 @@ struct Scanner<'e, E: Expectation> {
     outlines: [Outline; 2],
     /// The number of lists and mappings that enclose the current position.
     depth: usize,
-    values: usize,
+    counts: NodeCounts,
 }
 
 impl<E: Expectation> Scanner<'_, E> {
@@ -196,8 +217,8 @@ impl<E: Expectation> Sink<'_> for Scanner<'_, E> {
             let (index, 0) = self.position() else { return Ok(()) };
             return self.expectation.check(&self.outlines[index]).map_err(|error| self.reject(error));
         }
-        self.values += 1;
-        if self.values > VALUES_MAX {
+        self.counts.values += 1;
+        if self.counts.values > VALUES_MAX {
             let message = format!("the file has more than {VALUES_MAX} keys and values");
             return Err(self.reject(self.expectation.too_large(message)));
         }
@@ -206,7 +227,12 @@ impl<E: Expectation> Sink<'_> for Scanner<'_, E> {
         if matches!(self.outlines[index].shape, Shape::Scalar(_) | Shape::List) {
             return Err(self.reject(self.expectation.wrong_kind()));
         }
-        self.depth += usize::from(matches!(event, Event::StartList(_) | Event::StartMapping(_)));
+        self.counts.aliases += usize::from(matches!(event, Event::Alias(_)));
+        if matches!(event, Event::StartList(_) | Event::StartMapping(_)) {
+            self.counts.collections += 1;
+            self.counts.definitions += usize::from(matches!(self.depth, 2 | 3));
+            self.depth += 1;
+        }
         Ok(())
     }
 }

@@ -21,6 +21,7 @@ use super::{
 };
 use crate::{
     access::{principal::Principal, shared_barrier::SharedBarrier, stack_step::StackStep},
+    node::import_memory::ImportMemory,
     outside::OutsideClient,
 };
 
@@ -117,6 +118,11 @@ impl AdminChannel {
         let mut caller = self.entry_point.stacks.caller(self.aws_principal(), self.caller.address);
         caller.call.stack_step = self.stack_step();
         caller
+    }
+
+    /// Returns the budget for a handler that loads an API description itself.
+    pub fn import_memory(&self) -> &ImportMemory {
+        self.entry_point.import_memory()
     }
 
     fn stack_step(&self) -> Option<Arc<StackStep>> {

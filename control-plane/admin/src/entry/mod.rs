@@ -45,7 +45,11 @@ use self::{
     signature::Verifier,
     stack_store::StackStore,
 };
-use crate::{node::replica::Replica, outside::Gate, services::admin::Admin};
+use crate::{
+    node::{import_memory::ImportMemory, replica::Replica},
+    outside::Gate,
+    services::admin::Admin,
+};
 
 type BoxedService = BoxCloneSyncService<Request<Body>, Response<Body>, Infallible>;
 
@@ -58,6 +62,7 @@ pub struct EntryPoint {
     verifier: Verifier,
     stacks: StackStore,
     outside: Arc<dyn Gate>,
+    import_memory: ImportMemory,
 }
 
 impl EntryPoint {
@@ -85,7 +90,13 @@ impl EntryPoint {
             stacks: StackStore::new(admin, recorder.clone()),
             verifier: Verifier { keys: Arc::new(admin.clone()), recorder, node_id, limiter },
             outside: admin.outside_gate(),
+            import_memory: admin.imports.memory.clone(),
         }
+    }
+
+    /// Returns the budget for a transport that loads an API description itself.
+    pub fn import_memory(&self) -> &ImportMemory {
+        &self.import_memory
     }
 }
 

@@ -3,6 +3,7 @@
 pub(crate) mod blocking;
 pub(crate) mod clock;
 pub(crate) mod function_hosts;
+pub(crate) mod import_memory;
 pub(crate) mod replica;
 pub(crate) mod secrets;
 pub(crate) mod sessions;

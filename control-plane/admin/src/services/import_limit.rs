@@ -3,10 +3,7 @@
 //! An import holds its permit until its data is freed, even if the caller disconnects. An idle caller counts as disconnected. An import
 //! without a permit is rejected before its body is read.
 
-use std::{
-    sync::{Arc, OnceLock},
-    time::Duration,
-};
+use std::{sync::Arc, time::Duration};
 
 use futures_util::{Stream, StreamExt as _};
 use sluice_model::limits;
@@ -16,36 +13,29 @@ use tonic::Status;
 
 use crate::{
     access::call::{Call, leave_by},
-    node::shared_pool::{PoolPermit, SharedPool},
+    node::import_memory::{ImportMemory, ImportReservation},
 };
 
 /// Maximum wait for the next message of an upload.
 const SILENCE_MAX: Duration = Duration::from_secs(30);
 
-/// The memory for parsing and planning the API definitions of concurrent imports, unless half of the cgroup's limit is less.
-const MEMORY_BYTES_MAX: u64 = 1 << 30;
-/// The peak memory of an import for each byte of its file, and for each key or value.
-const MEMORY_PER_BYTE: u64 = 4;
-const MEMORY_PER_VALUE: u64 = 200;
-
 /// Limits concurrent imports, backups and restores on a node. Clones share the limit.
 #[derive(Debug, Clone)]
 pub(crate) struct Imports {
     places: Arc<Semaphore>,
-    memory: SharedPool<1>,
+    pub(crate) memory: ImportMemory,
 }
 
 /// A permit for one import, released when the last clone is dropped.
 #[derive(Debug, Clone)]
 pub(crate) struct Place {
     _permit: Arc<OwnedSemaphorePermit>,
-    memory: Arc<OnceLock<PoolPermit<1>>>,
+    memory: ImportReservation,
 }
 
 impl Default for Imports {
     fn default() -> Self {
-        let memory = sluice_settings::memory_limit().map_or(MEMORY_BYTES_MAX, |limit| MEMORY_BYTES_MAX.min(limit / 2));
-        Self { places: Arc::new(Semaphore::new(limits::IMPORTS_MAX)), memory: SharedPool::new(memory) }
+        Self { places: Arc::new(Semaphore::new(limits::IMPORTS_MAX)), memory: ImportMemory::default() }
     }
 }
 
@@ -63,28 +53,19 @@ impl Imports {
                 format!("{message}; retry when one has finished, or use another control node"),
             )
         })?;
-        Ok(Place { _permit: Arc::new(permit), memory: Arc::default() })
+        Ok(Place { _permit: Arc::new(permit), memory: ImportReservation::default() })
     }
 
-    /// Waits until `bytes` of memory are free for the caller's team, and adds them to `place`.
+    /// Replaces the memory of `place` with `bytes`, once they are free for the caller's team. `place` must have no clone.
     ///
     /// # Errors
-    /// `Capacity` at the call's deadline.
-    pub(crate) async fn reserve_memory(&self, place: &Place, call: &Call, bytes: u64) -> Result<(), AdminError> {
-        let reserved = self.memory.acquire([call.team().unwrap_or_default()], bytes);
-        let permit = tokio::time::timeout_at(leave_by(call.deadline).into(), reserved).await.map_err(|_| {
-            let message = "other imports use this control node's memory; retry when one has finished, or use another control node";
-            AdminError::new(Reason::Capacity, message)
-        })?;
-        place.memory.get_or_init(|| permit);
+    /// `Invalid` if they can never fit; `Capacity` at the call's deadline.
+    pub(crate) async fn reserve_memory(&self, place: &mut Place, call: &Call, bytes: u64) -> Result<(), AdminError> {
+        // Two imports that waited for more while holding some would deadlock.
+        drop(std::mem::take(&mut place.memory));
+        place.memory = self.memory.reserve(call.team(), bytes, leave_by(call.deadline)).await?;
         Ok(())
     }
-}
-
-/// Estimates the peak memory for importing a JSON or YAML file, in which a separator follows each key and each value.
-pub(crate) fn memory_for(file: &[u8]) -> u64 {
-    let values = file.iter().filter(|byte| matches!(byte, b':' | b',' | b'\n')).count();
-    file.len() as u64 * MEMORY_PER_BYTE + values as u64 * MEMORY_PER_VALUE
 }
 
 /// Returns the next message of an upload, or `None` at the end of the stream.

@@ -19,7 +19,7 @@ use std::{fmt, net::SocketAddr};
 use axum::body::Body;
 use bytes::Bytes;
 use http::{HeaderValue, Request, Response, StatusCode, header, request::Parts};
-use sluice_admin::{AdminChannel, ClientCredential, EntryPoint, IamIdentity, SignedRequest};
+use sluice_admin::{AdminChannel, ClientCredential, EntryPoint, IamIdentity, ImportMemory, SignedRequest};
 use sluice_identity::OperatorRole;
 use sluice_sigv4::BodyHash;
 use sluice_telemetry::{Metrics, metric};
@@ -34,7 +34,7 @@ pub use self::{function_calls::add_function_calls_service, guard::RequestGuard, 
 use crate::{
     client::AdminClient,
     error::{AdminError, AwsError, OperationError},
-    operation::{Call, Caller, CallerIdentity, Input, Operation, Service, request_tags::request_tags},
+    operation::{Call, Caller, CallerIdentity, Input, Operation, Service, import_memory, request_tags::request_tags},
     protocol::Protocol,
     services,
 };
@@ -230,7 +230,7 @@ impl ManagementApi {
 
         let caller = Caller { identity: identity.as_ref().map(describe) };
         let (credential, input) = match identity {
-            Some(identity) => authorize(service, operation, input, identity).await?,
+            Some(identity) => authorize(service, operation, input, identity, self.entry_point.import_memory()).await?,
             None => (ClientCredential::None, input),
         };
         let admin = AdminClient::new(AdminChannel::for_request(self.entry_point.clone(), credential, address));
@@ -294,12 +294,16 @@ async fn authorize(
     operation: &'static Operation,
     input: Input,
     identity: IamIdentity,
+    memory: &ImportMemory,
 ) -> Result<(ClientCredential, Input), AwsError> {
     if actions::needs_no_permission(service.signing_name, operation) {
         return Ok((ClientCredential::Iam(identity.without_rights()), input));
     }
+    let reserved = import_memory::reserve(memory, identity.team(), operation.name, &input.body).await;
+    let reservation = reserved.map_err(|status| (service.admin_error)(status.into()))?;
     let is_small = input.body.len() <= SMALL_BYTES_MAX;
     let check = move || {
+        let _reservation = reservation;
         let identity = identity.with_request_tags(|| request_tags(service, operation, &input));
         let source = ActionSource { operation, input: &input, account: identity.account(), caller_arn: identity.arn() };
         let credential = identity.authorize(stacks::request_actions(service, &source)?);

@@ -4,7 +4,9 @@ use std::{sync::Arc, time::Duration};
 
 use base64::{Engine as _, engine::general_purpose::STANDARD};
 use bytes::Bytes;
-use sluice_admin::{AdminChannel, ClientCredential, EntryPoint, OutsideClient, StackOwner, StackStep, StackStore};
+use sluice_admin::{
+    AdminChannel, ClientCredential, EntryPoint, ImportReservation, OutsideClient, StackOwner, StackStep, StackStore,
+};
 use sluice_model::{AwsAccount, CredentialKey};
 use sluice_plan::document::read;
 use sluice_proto::{
@@ -22,7 +24,7 @@ use super::{
 use crate::{
     client::AdminClient,
     error::{AwsError, Result},
-    operation::{Call, Caller, Input, Operation, Service, request_tags::request_tags},
+    operation::{Call, Caller, Input, Operation, Service, import_memory, request_tags::request_tags},
 };
 
 /// Returns the IAM actions that the management port requires for a request.
@@ -105,6 +107,16 @@ impl Context {
         let actions = (self.engine.actions)(service, operation, &input, &self.cluster_account)?;
         let admin = self.client(Some((actions, request_tags(service, operation, &input))))?;
         Ok(Call { admin, input, caller: Caller { identity: None }, region: Some(self.stack.region.clone()) })
+    }
+
+    /// Waits for the memory to load the API definition in the `body` of an import.
+    pub(crate) async fn reserve_import(
+        &self,
+        operation: &str,
+        body: &Bytes,
+    ) -> Result<Option<ImportReservation>, StepError> {
+        let team = self.engine.state()?.team_of(&self.stack.key);
+        Ok(import_memory::reserve(self.engine.entry_point.import_memory(), team.as_deref(), operation, body).await?)
     }
 
     /// Checks one IAM action, and returns a client for direct access to documents.

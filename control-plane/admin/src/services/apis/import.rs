@@ -39,7 +39,7 @@ use tonic::Status;
 
 use crate::{
     access::call::Call,
-    node::{blocking::run_blocking, replica::Replica},
+    node::{blocking::run_blocking, import_memory::estimate, replica::Replica},
     proposal::{
         commit::{Done, How, Intent, Place, Weight, commit_documents},
         view::{barrier, fresh_view},
@@ -92,6 +92,18 @@ struct Upload {
     protocol: Option<Protocol>,
 }
 
+/// A decompressed upload whose memory is reserved.
+struct PreparedUpload {
+    upload: Upload,
+    start: ImportStart,
+    found: BTreeSet<DynamicReference>,
+    /// The bytes reserved for the file.
+    file_memory: u64,
+    /// The bytes reserved for the stored API that the import updates or copies.
+    stored_memory: u64,
+    place: import_limit::Place,
+}
+
 /// The result of planning an import.
 struct ImportOutcome {
     result: ImportResult,
@@ -114,34 +126,45 @@ pub(super) async fn import<R: Replica>(
     asked.extend(upload.protocol.iter().flat_map(|protocol| protocol.as_str().bytes()));
     let request = admin.request_id_of(call, &start.request_id, &asked)?;
     let ids = Ids::for_request(&call.actor, &request.id);
-    let (api_id, update) = match target(&view, &start, &mut ids.clone()) {
+    let target = target(&view, &start, &mut ids.clone());
+    if let (Err(error), None) = (&target, &upload.aws) {
+        return Err(error.clone());
+    }
+    let size = upload.bytes.len() as u64;
+    let account = read::aws_account(&view);
+    let PreparedUpload { upload, start, found, file_memory, stored_memory, mut place } =
+        prepare(admin, call, (upload, start), account, place).await?;
+    let (api_id, update) = match target {
+        Ok(target) => target,
         // AWS reads the file before it looks for the API.
-        Err(error) if upload.aws.is_some() => {
+        Err(error) => {
             let unreadable = run_blocking(move || {
                 let _place = place;
                 aws_import::unreadable_file_error(&upload.bytes, &start.file_name)
             });
             return Err(unreadable.await?.unwrap_or(error));
         }
-        result => result?,
     };
-    let size = upload.bytes.len() as u64;
-    // Held by the thread too, which may outlive the call.
-    let held = place.clone();
-    let account = read::aws_account(&view);
-    let (upload, start, found, held) = prepare(admin, call, (upload, start), account, held).await?;
     let values = Arc::new(look_up(&admin.outside(call), found, SecretMode::Compare).await?);
     let references = Arc::clone(&values);
+    // Held by the thread too, which may outlive the call.
+    let held = place.clone();
     let parsed = run_blocking(move || {
         let _place = held;
-        parse(view, upload, start, api_id, update, &references)
+        let parsed = parse(view, upload, start, api_id, update, &references)?;
+        Ok((estimate::for_contents(&parsed.contents), parsed))
     });
-    let parsed = parsed.await?.map_err(|error| values.redact_error(error))?;
+    let (plan_memory, parsed) = parsed.await?.map_err(|error| values.redact_error(error))?;
+    // With `$ref`, a small file can describe a large API.
+    if plan_memory > file_memory {
+        admin.imports.reserve_memory(&mut place, call, plan_memory + stored_memory).await?;
+    }
     tell(replies, "parsed", size, size).await;
 
     let parsed = Arc::new(parsed);
     let plan = {
         let (parsed, tools) = (parsed.clone(), admin.tools.clone());
+        let place = place.clone();
         move |view: View<R::Tables>, stamp: &Stamp, attempt| {
             let _place = &place;
             let mut ids = ids.clone();
@@ -264,17 +287,21 @@ async fn prepare<R: Replica>(
     (mut upload, mut start): (Upload, ImportStart),
     account: AwsAccount,
     place: import_limit::Place,
-) -> Result<(Upload, ImportStart, BTreeSet<DynamicReference>, import_limit::Place), AdminError> {
+) -> Result<PreparedUpload, AdminError> {
+    let view = admin.replica.team_view(call.team());
     let unpacked = run_blocking(move || -> Result<_, AdminError> {
         (upload.bytes, start.file_name) = inflated(upload.bytes, &start.file_name, IMPORT_BYTES_MAX)?;
-        Ok((import_limit::memory_for(&upload.bytes), upload, start, place))
+        let file_memory = estimate::for_file(&upload.bytes, &start.file_name);
+        let stored_api = start.api_id.as_ref().or_else(|| upload.aws.as_ref()?.clone_from.as_ref());
+        let stored_memory = stored_api.map_or(0, |api_id| estimate::for_stored_api(&view, api_id));
+        Ok((file_memory, stored_memory, upload, start, place))
     });
-    let (bytes, upload, start, place) = unpacked.await??;
-    admin.imports.reserve_memory(&place, call, bytes).await?;
+    let (file_memory, stored_memory, upload, start, mut place) = unpacked.await??;
+    admin.imports.reserve_memory(&mut place, call, file_memory + stored_memory).await?;
     run_blocking(move || {
         let parameters = Parameters::new(upload.values.clone(), account);
         let found = references::in_openapi(&upload.bytes, &start.file_name, &parameters);
-        (upload, start, found, place)
+        PreparedUpload { upload, start, found, file_memory, stored_memory, place }
     })
     .await
 }

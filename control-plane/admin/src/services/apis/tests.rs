@@ -2,6 +2,7 @@
 
 mod export;
 mod matching;
+mod memory;
 mod test_method;
 
 use futures_util::stream;

@@ -16,10 +16,10 @@ use sluice_state::{Rescope as _, View};
 
 use crate::{
     access::{
-        call::Call,
+        call::{Call, leave_by},
         function_variables::{mask_differences, mask_variables},
     },
-    node::{blocking::run_blocking, replica::Replica},
+    node::{blocking::run_blocking, import_memory::estimate, replica::Replica},
     proposal::{
         commit::{Done, How, Intent, Place, Weight, commit_documents, enforce_teams},
         view::barrier,
@@ -46,15 +46,25 @@ pub(super) async fn apply<R: Replica>(
         files.pending_archives = message.pending_archives;
     }
     let objects = files.objects.clone();
+    let bytes = {
+        let objects = objects.clone();
+        run_blocking(move || estimate::for_objects(&objects)).await?
+    };
+    let memory = admin.imports.memory.reserve(call.team(), bytes, leave_by(call.deadline)).await?;
     let found = {
+        let memory = memory.clone();
         let (view, objects) = (admin.replica.team_view(call.team()), objects.clone());
-        run_blocking(move || objects.iter().flat_map(|object| references::in_object(&view, object)).collect())
+        run_blocking(move || {
+            let _memory = memory;
+            objects.iter().flat_map(|object| references::in_object(&view, object)).collect()
+        })
     };
     let found = found.await?;
     files.references = Arc::new(look_up(&admin.outside(call), found, secrets).await?);
     let plan = {
         let (tools, files) = (admin.tools.clone(), files);
         move |view: View<R::Tables>, stamp: &Stamp, _| -> Result<Intent<ApplyOutcome>, AdminError> {
+            let _memory = &memory;
             let planned = plan_files(&view, &tools, &mut ids.clone(), stamp, &files);
             let mut planned = planned.map_err(|error| files.references.redact_error(error))?;
             if files.references.has_secret() {

@@ -130,7 +130,7 @@ impl Lifecycle for Api {
         if !has_definition(step) {
             return Ok(());
         }
-        let imported = step.call(import_request(step).await?).await?;
+        let imported = step.import(import_request(step).await?).await?;
         with_default_name(step, &imported["name"]).merge(physical).await
     }
 
@@ -176,7 +176,9 @@ async fn import_request(step: &Step<'_>) -> Result<Request> {
         return Ok(request);
     }
     // The import must not open the default endpoint until the properties are applied again.
-    if step.members["disableExecuteApiEndpoint"] == true
+    let disables_endpoint = step.members["disableExecuteApiEndpoint"] == true;
+    let _reservation = if disables_endpoint { step.context.reserve_import("PutRestApi", &body).await? } else { None };
+    if disables_endpoint
         && let Ok(Value::Object(mut definition)) = sluice_openapi::source::long_form(&decode(&body)?)
         && let Value::Object(endpoint) =
             definition.entry("x-amazon-apigateway-endpoint-configuration").or_insert(json!({}))

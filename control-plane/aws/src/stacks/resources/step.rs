@@ -134,6 +134,15 @@ impl<'a> Step<'a> {
         self.run(request.operation, self.authorize(request)?).await
     }
 
+    /// Like [`Self::call`], for a request with an API definition, which its authorization loads.
+    pub(super) async fn import(&self, request: Request) -> Result<Value> {
+        let operation = request.operation;
+        let reservation = self.context.reserve_import(operation, &request.body).await?;
+        let call = self.authorize(request)?;
+        drop(reservation);
+        self.run(operation, call).await
+    }
+
     async fn run(&self, operation: &str, call: Call) -> Result<Value> {
         let (service, operation) = find_operation(self.row, operation)?;
         match services::run(service, operation, call).await.map_err(|error| self.error(error))? {

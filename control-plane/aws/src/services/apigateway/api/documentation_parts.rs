@@ -78,7 +78,15 @@ async fn import(call: Call) -> Result<Value> {
     let overwrites = put_mode(&call.input)? == "overwrite";
     read(&call).await?;
     let body = call.input.body.clone();
-    let parsed = tokio::task::spawn_blocking(move || Documentation::from_file(&body)).await;
+    let team = call.caller.identity.as_ref().and_then(|identity| identity.team.as_deref());
+    let channel = call.admin.channel();
+    let reservation =
+        channel.import_memory().reserve_for_file(team, body.clone()).await.map_err(tonic::Status::from)?;
+    let parse = move || {
+        let _reservation = reservation;
+        Documentation::from_file(&body)
+    };
+    let parsed = tokio::task::spawn_blocking(parse).await;
     let mut imported =
         parsed.ok().flatten().ok_or_else(|| bad_request("Unable to build importer with provided input."))?;
     let warnings = imported.remove_invalid_parts();
