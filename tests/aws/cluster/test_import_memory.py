@@ -8,7 +8,8 @@ from pathlib import Path
 import pytest
 from secure_cluster import start_control_nodes
 
-BUDGET_MIB = 1024
+# One owner gets three quarters of the 1 GiB for imports.
+BUDGET_MIB = 768
 
 
 def peak_mib(process):
