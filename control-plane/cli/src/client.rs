@@ -17,6 +17,7 @@ mod retry;
 pub(crate) mod rollout;
 pub(crate) mod session;
 mod stack_owner;
+mod stale_nodes;
 pub(crate) mod team;
 mod wrong_endpoint;
 

@@ -30,7 +30,7 @@ use crate::{
         monitoring::{alarm, metrics},
     },
     error::{CliError, Exit},
-    output::{Output, flag_names::Flags},
+    output::{Output, flag_names::Flags, stale_nodes},
 };
 
 fn main() -> ExitCode {
@@ -46,6 +46,7 @@ fn main() -> ExitCode {
     };
     let output = Output::new(cli.global.output).with_flags(cli.command.flags());
     let result = run(cli, output).and_then(|exit| output.unwritten().map_or(Ok(exit), Err));
+    output.warnings(stale_nodes::warning().as_slice());
     let exit = result.unwrap_or_else(|failure| {
         output.failure(&failure);
         failure.exit

@@ -9,6 +9,7 @@ pub(crate) mod flag_names;
 pub(crate) mod plural;
 pub(crate) mod shell;
 pub(crate) mod stale;
+pub(crate) mod stale_nodes;
 pub(crate) mod table;
 pub(crate) mod timestamp;
 
@@ -133,6 +134,7 @@ impl Output {
 
     /// Prints `value` as YAML if that format is selected, and otherwise as JSON.
     pub(crate) fn value(self, value: &Value) {
+        let value = &*stale_nodes::added_to(value);
         match self.format {
             Format::Yaml => self.text(yaml(value).trim_end()),
             Format::Table | Format::Json => self.text(&format!("{value:#}")),

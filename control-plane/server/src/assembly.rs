@@ -60,14 +60,14 @@ pub(crate) async fn assemble(
     if let Some(renewal) = &renewal {
         renew_if_expired(renewal, &identity, &raft, &keys, &announced, settings.certificate_lifetime)?;
     }
-    let (fleet, certificate_lifetime) = (Fleet::start(raft.clone()), settings.certificate_lifetime);
+    let fleet = Fleet::start(raft.clone()).with_node_records();
     let (of_data_nodes, sessions) = data_node_servers(&raft, &fleet, keys.clone(), &metrics, options.is_trial);
     let observer = observer(&options, &data, &identity, &metrics).with_cluster(raft.clone());
     let keepers = ClusterQuerier::new(observer.clone(), raft.clone());
     let watch = Watch::new(raft.clone(), keepers.for_alarms(), identity.node_id.clone(), keys.clone(), &metrics);
     let acme = AcmeManager::new(raft.clone(), fleet.clone(), keys.clone(), identity.node_id.clone(), &metrics);
     let acme = if settings.development { acme.with_local_authority() } else { acme };
-    let admin = AdminSettings { node_id: identity.node_id.clone(), keys, certificate_lifetime };
+    let admin = admin_settings(settings, &identity.node_id, keys);
     let alarm_progress = Arc::new(JudgedAlarms(watch.progress(), watch.webhook_tester()));
     let soft_state = SoftState { sessions: Arc::new(sessions), alarm_progress };
     let services = Services::new(raft.clone(), soft_state, admin, &metrics).with_management_port(addresses.http.port());
@@ -303,4 +303,8 @@ pub(crate) fn check(settings: &Settings, data: &DataDir, ports: &Ports) -> Resul
         return Err(StartFailure::Development);
     }
     Ok(())
+}
+
+fn admin_settings(settings: &Settings, node_id: &str, keys: Keyring) -> AdminSettings {
+    AdminSettings { node_id: node_id.to_owned(), keys, certificate_lifetime: settings.certificate_lifetime }
 }

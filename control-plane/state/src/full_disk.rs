@@ -12,6 +12,7 @@ pub fn passes_full_disk(command: &Command) -> bool {
                 && change.rows.iter().all(|row| matches!(row.kind, Some(row_change::Kind::Delete(_))))
         }
         Some(Kind::UpdateKeys(update)) => !matches!(update.step, Some(Step::ResealDocuments(_))),
+        Some(Kind::RecordPresence(record)) => !record.is_refresh,
         // Usage reports arrive continuously, so they would exhaust the disk reserve.
         Some(
             Kind::UploadContent(_) | Kind::Reseal(_) | Kind::StageRestore(_) | Kind::Restore(_) | Kind::SettleUsage(_),

@@ -79,6 +79,7 @@ fn level_of_kind(command: &Command) -> u32 {
         ) => level::FIRST,
         Some(Kind::UpdateKeys(update)) if has_cross_certificates(update) => level::FIFTH,
         Some(Kind::ResetTime(_) | Kind::UpdateKeys(_)) => level::THIRD,
+        Some(Kind::RecordPresence(_)) => level::FIFTH,
         Some(Kind::Probe(_)) => level::NEXT,
         None => LEVEL + 1,
     }

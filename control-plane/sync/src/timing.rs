@@ -13,6 +13,8 @@ pub(crate) struct Timing {
     pub(crate) behind_max: Duration,
     /// The interval between heartbeats, which contain the configuration digest.
     pub(crate) beat_every: Duration,
+    /// A session is reported as silent after this long without a message.
+    pub(crate) silent_after: Duration,
     /// A stream ends after this long without a message. Data nodes send a heartbeat every second.
     pub(crate) silence_max: Duration,
     /// The idle timeout of a stream while its data node is applying a configuration update.
@@ -58,6 +60,7 @@ impl Timing {
         gate_max: Duration::from_secs(3),
         behind_max: Duration::from_secs(1),
         beat_every: Duration::from_secs(1),
+        silent_after: Duration::from_secs(3),
         silence_max: Duration::from_secs(10),
         busy_silence_max: Duration::from_secs(60),
         send_max: Duration::from_secs(30),

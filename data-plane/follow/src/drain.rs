@@ -24,7 +24,7 @@ pub enum DrainState {
     Draining,
     /// All clients have disconnected.
     Drained,
-    /// The node has completed [`NodeCommand::Leave`] and waits to be removed.
+    /// The node no longer serves. It exits or, after [`NodeCommand::Leave`], waits to be removed.
     Stopped,
 }
 

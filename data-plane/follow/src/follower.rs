@@ -50,6 +50,8 @@ const CONTROL_MAX: usize = 32;
 /// How long a node that leaves the cluster waits for the leader to commit its API key usage and confirm its removal. It allows for several
 /// elections.
 const LEAVE_TIMEOUT: Duration = Duration::from_secs(20);
+/// How long a node that shuts down waits for its control node to acknowledge that.
+const STOP_REPORT_TIMEOUT: Duration = Duration::from_secs(1);
 
 /// Keeps a node's configuration up to date.
 #[derive(Debug)]
@@ -192,8 +194,7 @@ impl Follower {
             testing,
             meters,
         };
-        let stopped = stop.clone();
-        tasks.spawn(async move { stopped.run_until_cancelled(chase.run()).await });
+        tasks.spawn(chase.run(stop.clone(), standing.clone()));
         let (status, holds, purses, tests) = (watched, own_holds, None, Some(tests));
         let (leader, control, limit_tasks) = (watch::channel(None).1, None, None);
         Ok(Self {
@@ -315,7 +316,7 @@ impl Follower {
         self.health.clone()
     }
 
-    /// Closes the stream and waits until the last change is on disk. The current configuration remains readable.
+    /// Reports the shutdown, closes the stream and waits until the last change is on disk. The current configuration remains readable.
     ///
     /// After [`NodeCommand::Leave`], first commits the remaining usage and waits for the cluster to remove the node. Call it only when no request
     /// is in flight and all logs are flushed.
@@ -387,16 +388,24 @@ struct Connector<W: SyncTransport> {
 }
 
 impl<W: SyncTransport> Connector<W> {
-    async fn run(self) {
+    async fn run(self, stop: CancellationToken, standing: watch::Sender<DrainState>) {
         let incarnation = format!("{:016x}", rand::rng().random::<u64>());
         let watching = self.watch_revisions();
         tokio::pin!(watching);
         let chasing = self.chase(&incarnation);
         tokio::pin!(chasing);
-        // Neither branch is polled again after the other ended: both end only when the node stops.
+        let stopping = async {
+            stop.cancelled().await;
+            // Without this report, the cluster must assume that the node is cut off and still serves.
+            standing.send_replace(DrainState::Stopped);
+            let mut status = self.status.subscribe();
+            let _ = tokio::time::timeout(STOP_REPORT_TIMEOUT, status.wait_for(|status| status.control.is_none())).await;
+        };
+        // No branch is polled again after another ended: all end only when the node stops.
         tokio::select! {
             () = &mut watching => {}
             () = &mut chasing => {}
+            () = stopping => {}
         }
     }
 

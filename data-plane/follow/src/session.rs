@@ -224,11 +224,27 @@ impl Session<'_> {
                     silent_at = Instant::now() + HEARTBEAT_TIMEOUT;
                 }
                 Some(outcome) = results.recv() => self.report_outcome(outcome)?,
-                Ok(()) = self.wires.standing.changed() => self.report_drain_state()?,
+                Ok(()) = self.wires.standing.changed() => {
+                    self.report_drain_state()?;
+                    if self.is_exiting() {
+                        return Err(self.close(stream).await);
+                    }
+                }
                 _ = beats.tick() => self.beat()?,
                 () = sleep_until(silent_at) => return Err(lost("timed out waiting for a heartbeat from the control node")),
             }
         }
+    }
+
+    fn is_exiting(&self) -> bool {
+        *self.wires.standing.borrow() == DrainState::Stopped && *self.wires.order.borrow() != NodeCommand::Leave
+    }
+
+    /// Closes this side of the stream, and waits for the control node to close its own. A reset could discard the last messages.
+    async fn close(&mut self, stream: &mut impl Incoming) -> EndReason {
+        self.outgoing = mpsc::channel(1).0;
+        while let Some(Ok(_)) = stream.next().await {}
+        EndReason::Stopped
     }
 
     /// Handles one message from the control node.
@@ -316,6 +332,10 @@ impl Session<'_> {
     /// Sends this node's drain state to the control node.
     fn report_drain_state(&mut self) -> Result<(), EndReason> {
         let standing = self.wires.standing.borrow_and_update().to_message(*self.wires.order.borrow());
+        if standing == sync::Standing::Stopped {
+            // The heartbeat has the final number of pending events.
+            self.beat()?;
+        }
         self.send_message(from_data::Kind::Stands(Stands { standing: standing.into() }))
     }
 

@@ -151,11 +151,7 @@ impl DataNode {
         let (lifecycle, watched) = watch::channel(Lifecycle::Serving);
         let (tasks, stop) = (TaskTracker::new(), CancellationToken::new());
         let reloader = preflight.client_tls.take_reloader(stop.clone());
-        let buckets = Arc::new(Buckets::new(Instant::now()));
-        let limits = match configuration.purses() {
-            Some(purses) => NodeLimits::Cluster { purses, seen: buckets },
-            None => NodeLimits::Alone(buckets),
-        };
+        let limits = node_limits(&configuration);
         let discovery = CloudMap::new(Handle::current(), &preflight.upstream_tls);
         let prober = prober(&preflight, discovery.clone(), configuration.source());
         let (health, unhealthy) = Health::new(configuration.leader(), prober, &metrics);
@@ -218,6 +214,7 @@ impl DataNode {
         let drain =
             Drain::new(lifecycle, settings.drain_delay, tallies).with_handover(handover, settings.drain_timeout);
         let drain = Arc::new(drain.with_events(backlog, settings.drain_timeout));
+        tasks.spawn(report_events(Arc::clone(&drain), configuration.health(), stop.clone()));
         let obeying = obey_orders(&configuration, &drain);
         let stop = stop.drop_guard();
         Ok(Self { addresses, drain, obeying, cores, tasks, stop, configuration, peers, logs, exporters })
@@ -284,6 +281,7 @@ impl DataNode {
         }
         self.logs.hand_over();
         self.exporters.finish().await;
+        self.drain.report_events(&self.configuration.health());
         self.configuration.stop().await;
         self.tasks.close();
         drop(self.stop);
@@ -292,10 +290,27 @@ impl DataNode {
     }
 }
 
+/// Samples the number of pending events several times for each heartbeat, until `stop`.
+async fn report_events(
+    drain: Arc<Drain>,
+    health: watch::Sender<sluice_proto::admin::NodeHealth>,
+    stop: CancellationToken,
+) {
+    every(Duration::from_millis(250), stop, move || drain.report_events(&health)).await;
+}
+
 /// Spawns the task that drains the node when the cluster says so.
 fn obey_orders(configuration: &Configuration, drain: &Arc<Drain>) -> Option<AbortOnDropHandle<()>> {
     let ((orders, standing), drain) = (configuration.orders()?, Arc::clone(drain));
     Some(AbortOnDropHandle::new(tokio::spawn(async move { drain.obey(orders, standing).await })))
+}
+
+fn node_limits(configuration: &Configuration) -> NodeLimits {
+    let buckets = Arc::new(Buckets::new(Instant::now()));
+    match configuration.purses() {
+        Some(purses) => NodeLimits::Cluster { purses, seen: buckets },
+        None => NodeLimits::Alone(buckets),
+    }
 }
 
 fn prober(preflight: &Preflight, cloud_map: CloudMap, source: Arc<dyn SnapshotSource>) -> Prober {

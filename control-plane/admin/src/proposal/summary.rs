@@ -96,6 +96,7 @@ fn touched(command: &Command) -> (Vec<String>, usize) {
             | Kind::Trim(_)
             | Kind::FoundCluster(_)
             | Kind::RecordCalls(_)
+            | Kind::RecordPresence(_)
             | Kind::Reseal(_)
             | Kind::SettleUsage(_),
         )

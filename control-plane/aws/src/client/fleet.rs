@@ -24,11 +24,18 @@ impl AdminClient {
     pub(crate) async fn wait_for_data_nodes(&self, revision: Option<Revision>) {
         let mut fleet = FleetClient::new(self.channel());
         // `Fleet.Wait` also waits for a first data node to connect, so find out first whether one is behind.
-        let request = WaitRequest { revision, timeout_ms: 0, api_ids: Vec::new() };
+        let request = WaitRequest { revision, ..WaitRequest::default() };
         let Ok(reply) = fleet.wait(request.clone()).await else { return };
         if reply.into_inner().nodes.iter().any(|node| node.state == "waiting") {
             let _ = fleet.wait(WaitRequest { timeout_ms: WAIT_TIMEOUT_MS, ..request }).await;
         }
+    }
+
+    /// Returns a warning that names the data nodes that do not confirm the latest revision.
+    pub(crate) async fn stale_nodes_warning(&self) -> Option<String> {
+        let request = WaitRequest { stale_timeout_ms: Some(WAIT_TIMEOUT_MS), ..WaitRequest::default() };
+        let reply = FleetClient::new(self.channel()).wait(request).await.ok()?.into_inner();
+        Some(format!("Warning: {}.", reply.stale_warning?.message))
     }
 
     /// Checks whether any data node is unable to enforce a stage's web ACL at `revision`. Returns that node and its reason.
@@ -38,7 +45,7 @@ impl AdminClient {
         api_id: &str,
         stage: &str,
     ) -> Option<String> {
-        let request = WaitRequest { revision, timeout_ms: 0, api_ids: vec![api_id.to_owned()] };
+        let request = WaitRequest { revision, api_ids: vec![api_id.to_owned()], ..WaitRequest::default() };
         let nodes = FleetClient::new(self.channel()).wait(request).await.ok()?.into_inner().nodes;
         let marker = format!("api {api_id}: stages[{stage:?}].webAclArn: ");
         nodes.iter().filter(|node| node.state == "broken").find_map(|node| {

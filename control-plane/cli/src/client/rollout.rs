@@ -65,6 +65,17 @@ impl Wait {
         revision: Option<&Revision>,
         api_id: &str,
     ) -> Result<Option<Served>, CliError> {
+        let served = self.until_served(session, revision, api_id).await;
+        session.report_stale_nodes(revision).await;
+        served
+    }
+
+    async fn until_served(
+        &self,
+        session: &Session,
+        revision: Option<&Revision>,
+        api_id: &str,
+    ) -> Result<Option<Served>, CliError> {
         let (true, Some(revision)) = (self.wait, revision) else { return Ok(None) };
         let deadline = Instant::now() + self.wait_timeout;
         loop {
@@ -128,7 +139,7 @@ pub(crate) async fn confirm_web_acl(
 async fn ask(session: &Session, revision: &Revision, api_ids: &[&str], left: Duration) -> Result<WaitReply, CliError> {
     let timeout_ms = u64::try_from(left.as_millis()).unwrap_or(u64::MAX);
     let api_ids = api_ids.iter().map(ToString::to_string).collect();
-    let message = WaitRequest { revision: Some(revision.clone()), timeout_ms, api_ids };
+    let message = WaitRequest { revision: Some(revision.clone()), timeout_ms, api_ids, stale_timeout_ms: None };
     session
         .client
         .read(left + GRACE, message, async |channel, request| FleetClient::new(channel).wait(request).await)
@@ -207,7 +218,7 @@ pub(crate) fn nodes_json(nodes: &[NodeServing]) -> Value {
 
 /// Returns each data node's address and its progress towards `revision`, without waiting.
 pub(crate) async fn node_states(session: &Session, revision: Option<Revision>) -> Result<Vec<NodeServing>, CliError> {
-    let message = WaitRequest { revision, timeout_ms: 0, api_ids: Vec::new() };
+    let message = WaitRequest { revision, ..WaitRequest::default() };
     let send = async |channel, request| FleetClient::new(channel).wait(request).await;
     Ok(session.client.read(session.timeout, message, send).await?.nodes)
 }
@@ -231,7 +242,7 @@ mod tests {
     #[test]
     fn nodes_that_do_not_serve_are_listed_with_the_reason() {
         let nodes = vec![node("a", "served", &[]), node("b", "broken", &["no uri"]), node("c", "gone", &[])];
-        let failure = not_served(&WaitReply { served: false, nodes, controls_uncertain: vec![2] });
+        let failure = not_served(&WaitReply { nodes, controls_uncertain: vec![2], ..WaitReply::default() });
         assert_eq!(
             (failure.exit, failure.message.as_str()),
             (Exit::NotServed, "the change is saved, but served by only 1 of 3 data nodes")
@@ -253,7 +264,7 @@ mod tests {
     #[test]
     fn a_control_node_that_may_have_others_is_the_reason_where_all_that_are_known_serve() {
         let nodes = vec![node("a", "served", &[]), node("b", "served", &[])];
-        let reply = WaitReply { served: false, nodes, controls_uncertain: vec![3] };
+        let reply = WaitReply { nodes, controls_uncertain: vec![3], ..WaitReply::default() };
         let expected = "the change is saved, and all connected data nodes serve it, but control node 3 has just \
                         started or is unreachable, and more data nodes may be connected to it";
         assert_eq!(not_served(&reply).message, expected);

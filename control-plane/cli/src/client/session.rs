@@ -45,6 +45,8 @@ pub(crate) struct Session {
     pub(crate) dialer: Dialer,
     /// The CA file from the flags or the context.
     pub(crate) ca_file: Option<PathBuf>,
+    /// Whether this command has started the cluster, so that none of its data nodes can be cut off.
+    pub(crate) is_own_cluster: bool,
 }
 
 impl Session {
@@ -76,7 +78,16 @@ impl Session {
             .map_err(|failure| CliError::usage(failure.to_string()))?;
         let client = Rc::new(Client::new(&dialer, &urls)?);
         let requests = Rc::new(RequestIds::new(global.request_id));
-        Ok(Self { client, output, timeout: global.timeout, freshness: Freshness::default(), requests, dialer, ca_file })
+        Ok(Self {
+            client,
+            output,
+            timeout: global.timeout,
+            freshness: Freshness::default(),
+            requests,
+            dialer,
+            ca_file,
+            is_own_cluster: false,
+        })
     }
 
     /// Creates a plaintext session with control nodes on this machine.
@@ -117,6 +128,7 @@ impl Session {
             requests,
             dialer: dialer.clone(),
             ca_file: None,
+            is_own_cluster: true,
         })
     }
 
@@ -205,8 +217,15 @@ impl Session {
         self.client.read(self.timeout, message, async |channel, request| config(channel).list(request).await).await
     }
 
-    /// Commits operations as one revision.
+    /// Commits operations as one revision, and reports the data nodes that do not confirm it.
     pub(crate) async fn change(&self, operations: Vec<operation::Kind>) -> Result<ChangeReply, CliError> {
+        let reply = self.commit(operations).await?;
+        self.report_stale_nodes(reply.revision.as_ref()).await;
+        Ok(reply)
+    }
+
+    /// Commits operations as one revision, for a caller that waits for the data nodes itself.
+    pub(crate) async fn commit(&self, operations: Vec<operation::Kind>) -> Result<ChangeReply, CliError> {
         let operations = operations.into_iter().map(|kind| Operation { kind: Some(kind) }).collect();
         let message = ChangeRequest { request_id: self.requests.next(), operations };
         let reply = self

@@ -203,7 +203,12 @@ async fn apply(
             for (field, archive) in archives {
                 session.upload_team_code(archive, &message.team).await.map_err(|error| at_field(error, field))?;
             }
-            client.call(timeout, ApplyRequest { request_id: session.requests.next(), ..message }, send).await
+            let reply =
+                client.call(timeout, ApplyRequest { request_id: session.requests.next(), ..message }, send).await;
+            if let Ok(reply) = &reply {
+                session.report_stale_nodes(reply.revision.as_ref()).await;
+            }
+            reply
         }
         Commit::No => {
             let size = |archive: &Archive| i64::try_from(archive.bytes.len()).unwrap_or(i64::MAX);

@@ -121,6 +121,7 @@ impl Delete {
             let StackSummary { status, status_reason, .. } = &stack;
             let is_running = status.ends_with("_IN_PROGRESS");
             if status == "DELETE_COMPLETE" || (is_running && !self.wait) {
+                session.report_stale_nodes(None).await;
                 let verb = if is_running { "deleting" } else { "deleted" };
                 session.output.either(&summary_json(&stack), &format!("{verb} stack {name}"));
                 return Ok(());

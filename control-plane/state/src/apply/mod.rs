@@ -218,6 +218,7 @@ fn execute<T: Tables + ?Sized>(run: &mut Transaction<'_, '_, T>, command: &Comma
         Some(Kind::Restore(command)) => run.restore(command),
         Some(Kind::DropRestore(command)) => run.drop_restore(command),
         Some(Kind::RemoveNode(command)) => run.remove_node(command.node.as_ref()),
+        Some(Kind::RecordPresence(command)) => run.record_presence(command),
         Some(Kind::HoldNode(command)) => run.hold_node(&command.node_id, command.held),
         Some(Kind::Probe(command)) => run.probe(&command.text),
         Some(Kind::SettleUsage(command)) => run.settle_usage(command),

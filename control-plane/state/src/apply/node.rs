@@ -1,7 +1,10 @@
 //! Stores nodes and join tokens.
 
 use prost::Message;
-use sluice_proto::raft::{JoinToken, Node, RenewCertificate, RowRef, StoredRow, Table, UseJoinToken, rejected::Code};
+use sluice_model::level;
+use sluice_proto::raft::{
+    JoinToken, Node, Presence, RecordPresence, RenewCertificate, RowRef, StoredRow, Table, UseJoinToken, rejected::Code,
+};
 
 use super::{
     rejection::{StepResult, invalid, not_found, reject_row},
@@ -21,12 +24,15 @@ impl<T: Tables + ?Sized> Transaction<'_, '_, T> {
         if !matches!(node.role.as_str(), "control" | "data") {
             return invalid("expected a role of control or data, found another");
         }
+        // Older releases drop this field when they decode the command, so it must not count towards the size.
+        let node = &Node { presence: None, ..node.clone() };
         if node.encoded_len() > NODE_BYTES_MAX {
             return invalid(format!("expected a node of at most {NODE_BYTES_MAX} bytes"));
         }
         self.expect_not_removed(node)?;
-        let Node { held, ca_version, .. } = self.node(&id).unwrap_or_default();
-        let node = &Node { held, ca_version, ..node.clone() };
+        let Node { held, ca_version, presence, .. } =
+            self.node(&id).unwrap_or_else(|| Node { presence: self.initial_presence(node), ..Node::default() });
+        let node = &Node { held, ca_version, presence, ..node.clone() };
         // A node may announce stale certificate data. The stored expiry must cover every certificate issued to it.
         match self.stored(&id).map(|current| rows::decode::<Node>(current.document)) {
             Some(current) if current.certificate_expires_ms > node.certificate_expires_ms => {
@@ -35,6 +41,23 @@ impl<T: Tables + ?Sized> Transaction<'_, '_, T> {
             }
             _ => self.write_node(&id, node),
         }
+    }
+
+    /// Marks a new data node as joined, to distinguish it from a node of a lower level that may be serving.
+    fn initial_presence(&self, node: &Node) -> Option<Presence> {
+        let is_recorded = node.role == "data" && self.expect_level(level::FIFTH).is_ok();
+        is_recorded.then(|| Presence { since_ms: self.stamp_ms, ..Presence::default() })
+    }
+
+    pub(super) fn record_presence(&mut self, record: &RecordPresence) -> StepResult {
+        for (node_id, presence) in &record.nodes {
+            let id = named(Table::Node, node_id)?;
+            // The node may have been removed since the command was proposed.
+            if let Some(node) = self.node(&id).filter(|node| node.role == "data") {
+                self.write_node(&id, &Node { presence: Some(*presence), ..node })?;
+            }
+        }
+        Ok(())
     }
 
     pub(super) fn write_node(&mut self, id: &RowId, node: &Node) -> StepResult {

@@ -11,6 +11,7 @@ mod golden_log_of_access;
 mod golden_log_of_alarms;
 mod invariants;
 mod operators;
+mod presence;
 mod properties;
 mod removal;
 mod requests;

@@ -19,7 +19,7 @@ use sluice_model::{
 };
 use sluice_proto::raft::{
     ApiRow, BackupRow, ClusterRow, DeploymentRow, JoinToken, Node, Operator, Part, RemovedNode, RequestRow,
-    StagedRestore, StoredRow, Table,
+    StagedRestore, StoredRow, Table, presence,
 };
 
 pub use audit::AuditKey;
@@ -194,6 +194,19 @@ impl<T: Tables + ?Sized> View<T> {
     /// Returns the node with this ID.
     pub fn node(&self, id: &str) -> Option<Node> {
         self.row(&RowId::of_parts(Table::Node, &[id])).map(|stored| rows::decode(stored.bytes))
+    }
+
+    /// Returns the sorted IDs of the data nodes that are recorded as serving, or `None` below feature level 5.
+    ///
+    /// A node that joined at a lower level counts as serving until the leader has recorded its presence.
+    pub fn serving_data_nodes(&self) -> Option<Vec<String>> {
+        if self.level() < sluice_model::level::FIFTH {
+            return None;
+        }
+        let mut nodes = self.nodes();
+        nodes.retain(|node| node.role == "data");
+        nodes.retain(|node| node.presence.is_none_or(|presence| presence.state() == presence::State::Serving));
+        Some(nodes.into_iter().map(|node| node.id).collect())
     }
 
     /// Returns the control node with this Raft ID.

@@ -11,6 +11,7 @@ use sluice_model::limits;
 use sluice_proto::raft::{Session, SessionReport};
 use tokio::time::Instant;
 
+use super::STOPPED;
 use crate::timing::Timing;
 
 /// The maximum number of disconnected data nodes to remember. It equals one control node's session limit, because all of those sessions may
@@ -44,9 +45,21 @@ struct Reporter {
 }
 
 struct ReportedSession {
-    /// The order in which the session was first reported. If a data node has two sessions, the later one is used.
+    /// The order in which the session was first reported.
     arrival: u64,
     session: Session,
+}
+
+impl ReportedSession {
+    /// Returns whether this session describes its data node better than `other`. A new leader receives them in any order.
+    fn supersedes(&self, other: &Self) -> bool {
+        let has_restarted = self.session.incarnation != other.session.incarnation;
+        let rank = |one: &Self| {
+            let is_replaced = has_restarted && one.session.standing == STOPPED;
+            (!one.session.is_silent, !is_replaced, one.arrival)
+        };
+        rank(self) > rank(other)
+    }
 }
 
 struct DepartedNode {
@@ -149,14 +162,24 @@ impl MergedView {
 
     /// Returns the newest session of each connected data node, sorted by node ID.
     pub(crate) fn live(&self) -> Vec<Session> {
+        self.live_by_node().into_values().cloned().collect()
+    }
+
+    /// Returns the last session of a recently disconnected data node.
+    pub(super) fn last_session(&self, node_id: &str) -> Option<&Session> {
+        self.gone.get(node_id).map(|gone| &gone.session)
+    }
+
+    /// Like [`Self::live`], without copying the sessions.
+    pub(super) fn live_by_node(&self) -> BTreeMap<&str, &Session> {
         let mut newest: BTreeMap<&str, &ReportedSession> = BTreeMap::new();
         for arrived in self.reporters.values().flat_map(|reporter| reporter.sessions.values()) {
             let place = newest.entry(&arrived.session.node_id).or_insert(arrived);
-            if arrived.arrival > place.arrival {
+            if arrived.supersedes(place) {
                 *place = arrived;
             }
         }
-        newest.into_values().map(|arrived| arrived.session.clone()).collect()
+        newest.into_iter().map(|(node_id, arrived)| (node_id, &arrived.session)).collect()
     }
 
     /// Looks up a session by ID. Returns `None` if it is unknown or its data node also has another session.

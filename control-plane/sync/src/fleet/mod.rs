@@ -2,25 +2,28 @@
 //!
 //! Acknowledgements are forwarded to the leader at once, and are batched only while a report is in flight. The leader names the control
 //! nodes that have not reported, instead of guessing. The view is soft state, which each new leader rebuilds from the reports.
+//! `presence` stores the part that must outlast a leader.
 
 mod drain;
 mod merged;
 mod node_health;
+mod node_list;
+mod presence;
 mod report;
 mod sessions;
 mod test_invocation;
 mod wait;
 
 use std::{
-    collections::{BTreeMap, BTreeSet},
+    collections::BTreeSet,
     sync::{Arc, Mutex, MutexGuard, PoisonError},
     time::Duration,
 };
 
 use sluice_proto::{
-    admin::{BrokenOnNode, NodeLine, WaitReply},
+    admin::WaitReply,
     model::Revision,
-    raft::{BrokenApi, Node, Session, SessionReport, SessionReportReply},
+    raft::{SessionReport, SessionReportReply},
     sync,
 };
 use sluice_raft::Raft;
@@ -160,105 +163,10 @@ impl<S: Source> Fleet<S> {
             || self.inner.heard.elapsed() > self.inner.timing.reporter_silence_max
     }
 
-    /// Returns the status of every data node: connected, recently disconnected but not removed, or joined but absent. A follower knows only
-    /// its own connections.
-    pub fn nodes(&self) -> Vec<NodeLine> {
-        let leadership = *self.inner.source.leadership().borrow();
-        let view = self.inner.source.view();
-        let generation = view.revision().generation;
-        let joined = view.nodes();
-        let (live, gone) = if leadership.this {
-            let merged = self.merged(leadership.term);
-            let mut gone = merged.gone();
-            gone.retain(|session| view.removed_node(&session.node_id).is_none());
-            (merged.live(), gone)
-        } else {
-            let mut own = self.inner.own.all();
-            own.sort_by_key(|session| std::cmp::Reverse(session.connected_ms));
-            (own, Vec::new())
-        };
-        let controls: BTreeMap<u64, &Node> =
-            joined.iter().filter(|node| node.role == "control").map(|node| (node.raft_id, node)).collect();
-        let control = |raft_id: u64| controls.get(&raft_id).copied();
-        let connected = |session: Session| {
-            let state = match session.standing {
-                DRAINING => "draining",
-                DRAINED => "drained",
-                STOPPED => "stopped",
-                _ if session.generation != *generation => "connected",
-                _ if session.health.as_ref().is_some_and(|health| !health.function_code_error.is_empty()) => "broken",
-                _ if session.not_compiled.is_empty() => "serving",
-                _ => "broken",
-            };
-            line(session, state, &control)
-        };
-        let here = live.into_iter().map(connected);
-        let left = gone.into_iter().map(|mut session| {
-            // The health of a node that is gone shows that it left without a drain.
-            let is_drained = matches!(session.standing, DRAINED | STOPPED);
-            session.health = Some(session.health.take().unwrap_or_default()).filter(|_| !is_drained);
-            line(session, "gone", &control)
-        });
-        let others = joined.iter().filter(|node| node.role == "data").map(absent);
-        let mut lines: BTreeMap<String, NodeLine> = BTreeMap::new();
-        // The first entry for a node wins, so the most current source comes first.
-        for line in here.chain(left).chain(others) {
-            lines.entry(line.id.clone()).or_insert(line);
-        }
-        for node in &joined {
-            if let Some(line) = lines.get_mut(&node.id) {
-                line.certificate_expires_ms = node.certificate_expires_ms;
-            }
-        }
-        lines.into_values().collect()
-    }
-
     /// Locks the leader's cluster-wide view of data nodes for the Raft `term`, and removes its expired entries.
     fn merged(&self, term: u64) -> MutexGuard<'_, MergedView> {
         let mut merged = self.inner.merged.lock().unwrap_or_else(PoisonError::into_inner);
         merged.refresh(term, self.inner.source.raft_id(), &self.inner.timing, Instant::now());
         merged
-    }
-}
-
-fn line<'a>(session: Session, state: &str, control: &impl Fn(u64) -> Option<&'a Node>) -> NodeLine {
-    let control_node = match control(session.control_raft_id) {
-        Some(node) => node.id.clone(),
-        None => session.control_raft_id.to_string(),
-    };
-    NodeLine {
-        id: session.node_id,
-        role: "data".to_owned(),
-        address: session.address,
-        private_address: session.private_address,
-        edge_location: session.edge_location,
-        runs_functions: session.runs_functions,
-        state: state.to_owned(),
-        version: session.version,
-        level: session.level,
-        applied_number: session.applied_number,
-        control_node,
-        broken_apis: session.broken.iter().map(|broken| broken.api_id.clone()).collect(),
-        broken: session.broken.into_iter().map(broken_on_node).collect(),
-        not_compiled: session.not_compiled,
-        health: session.health,
-        ..NodeLine::default()
-    }
-}
-
-fn broken_on_node(BrokenApi { api_id, diagnostics }: BrokenApi) -> BrokenOnNode {
-    BrokenOnNode { api_id, diagnostics }
-}
-
-/// Returns the status of a node that has joined the cluster but has no known session.
-fn absent(node: &Node) -> NodeLine {
-    NodeLine {
-        id: node.id.clone(),
-        role: node.role.clone(),
-        address: node.public_address.clone(),
-        state: "gone".to_owned(),
-        version: node.version.clone(),
-        level: node.level,
-        ..NodeLine::default()
     }
 }

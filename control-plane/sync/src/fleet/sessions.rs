@@ -296,6 +296,16 @@ impl SessionGuard<'_> {
         self.change(|session| session.standing = u32::try_from(standing).unwrap_or_default());
     }
 
+    /// Returns whether the data node has reported its shutdown.
+    pub(crate) fn is_stopped(&self) -> bool {
+        self.own.lock().all.get(&self.session_id).is_some_and(|session| session.standing == super::STOPPED)
+    }
+
+    /// Records whether the data node's heartbeats are overdue.
+    pub(crate) fn set_silent(&self, is_silent: bool) {
+        self.change(|session| session.is_silent = is_silent);
+    }
+
     /// Stores the health status from a data node's heartbeat, and notifies the leader if the status changed.
     pub(crate) fn report_health(&mut self, beat: &Beat, now: SystemTime) {
         let health = node_health::from_beat(beat, self.health.as_ref(), now);

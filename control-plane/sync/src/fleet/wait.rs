@@ -222,7 +222,12 @@ impl FleetSnapshot {
         let served = !self.is_partial
             && all_are(&[NodeProgress::Served, NodeProgress::Gone])
             && self.has(asked, NodeProgress::Served, awaited);
-        WaitReply { served, nodes: asked.iter().map(serving).collect(), controls_uncertain: self.uncertain.clone() }
+        WaitReply {
+            served,
+            nodes: asked.iter().map(serving).collect(),
+            controls_uncertain: self.uncertain.clone(),
+            ..WaitReply::default()
+        }
     }
 }
 

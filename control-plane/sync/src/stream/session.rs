@@ -126,6 +126,7 @@ where
         in_flight: None,
         may_need_update: true,
         heard: now,
+        last_message: Some(now),
         resync_from: now.checked_sub(inner.timing.resync_every).unwrap_or(now),
         copy: None,
     };
@@ -169,6 +170,8 @@ struct Session<'a, S: Source, I> {
     may_need_update: bool,
     /// The start of the heartbeat timeout: when the last message arrived or the last update was sent.
     heard: Instant,
+    /// When the last message arrived, or `None` while the session is reported as silent.
+    last_message: Option<Instant>,
     /// The earliest time at which the data node may be sent a snapshot that it requested. This rate-limits resyncs.
     resync_from: Instant,
     /// The table digests from the data node's resync request. The next snapshot omits the tables that match.
@@ -182,6 +185,9 @@ where
 {
     async fn run(mut self) -> EndReason {
         let Err(ended) = self.exchange().await;
+        if self.registered.is_stopped() && matches!(ended, EndReason::Left) {
+            self.shared.fleet.wait_for_stop_record(&self.caller.node_id).await;
+        }
         if !matches!(ended, EndReason::Detached) {
             return ended;
         }
@@ -209,6 +215,8 @@ where
         let timing = &self.shared.fleet.inner.timing;
         let silence = if self.in_flight.is_some() { timing.busy_silence_max } else { timing.silence_max };
         let silent_at = self.heard + silence;
+        // A node without a configuration sends no heartbeats.
+        let overdue_at = self.last_message.filter(|_| self.held.is_some()).map(|last| last + timing.silent_after);
         // Cancel safe: the stream, the channels and the interval all retain their pending items.
         tokio::select! {
             message = self.incoming.next() => match message {
@@ -229,6 +237,11 @@ where
             }
             Some((test, reply)) = self.tests.recv() => self.test(test, reply).await,
             _ = self.beats.tick() => self.beat().await,
+            () = sleep_until(overdue_at.unwrap_or(now)), if overdue_at.is_some() => {
+                self.last_message = None;
+                self.registered.set_silent(true);
+                Ok(())
+            }
             () = sleep_until(silent_at) => Err(Status::deadline_exceeded("the data node stopped sending heartbeats").into()),
         }
     }
@@ -320,6 +333,9 @@ where
 
     fn take(&mut self, message: from_data::Kind) -> Result<(), EndReason> {
         self.heard = Instant::now();
+        if self.last_message.replace(self.heard).is_none() {
+            self.registered.set_silent(false);
+        }
         match message {
             from_data::Kind::Applied(applied) => self.applied(&applied),
             from_data::Kind::Resync(resync) => {

@@ -87,6 +87,11 @@ impl Backlog {
         self.0.is_draining.store(is_draining, Ordering::Relaxed);
     }
 
+    /// Returns the number of events that are not finished.
+    pub fn pending(&self) -> usize {
+        self.usage().events()
+    }
+
     /// Waits until no event is pending and no batch from a queue is running. Cancel-safe.
     pub async fn emptied(&self) {
         while self.usage().events() > 0 || Arc::strong_count(&self.0.drain_guard) > 1 {

@@ -11,6 +11,7 @@ use std::{
 use sluice_follow::{DrainState, NodeCommand};
 use sluice_function::Backlog;
 use sluice_pipeline::tally::CoreCounters;
+use sluice_proto::admin::NodeHealth;
 use tokio::{
     sync::watch,
     time::{sleep, timeout},
@@ -61,6 +62,13 @@ impl Drain {
         if let Some((backlog, limit)) = &self.events {
             // On a timeout, each unfinished event is logged when it is dropped.
             let _ = timeout(limit.saturating_sub(closed.elapsed()), backlog.emptied()).await;
+        }
+    }
+
+    /// Publishes the number of pending asynchronous function invocations, which are lost if this node never returns.
+    pub(crate) fn report_events(&self, health: &watch::Sender<NodeHealth>) {
+        if let Some((backlog, _)) = &self.events {
+            health.send_modify(|health| health.pending_events = backlog.pending() as u64);
         }
     }
 

@@ -2,7 +2,6 @@
 //!
 //! Nothing changes until `sluice-raft` has rebuilt the earlier state and its secrets are decrypted.
 
-use prost_types::Timestamp;
 use sluice_plan::error::{AdminError, Reason};
 use sluice_proto::{
     admin::{HistoryReply, Moment, RestoreReply, RewindRequest, rewind_request},
@@ -21,7 +20,7 @@ use super::{
 };
 use crate::{
     access::call::Call,
-    node::replica::Replica,
+    node::{clock::utc, replica::Replica},
     proposal::view::fresh_view,
     services::{admin::Admin, import_limit},
 };
@@ -93,12 +92,6 @@ fn has_passed(to: RewindTo, now_ms: u64) -> Result<(), AdminError> {
         }
         RewindTo::Time(_) | RewindTo::Number(_) => Ok(()),
     }
-}
-
-/// An instant in UTC, to the second, as `sluice` prints it.
-fn utc(time_ms: u64) -> String {
-    let seconds = i64::try_from(time_ms / 1000).unwrap_or(i64::MAX);
-    Timestamp { seconds, nanos: 0 }.to_string().replacen('T', " ", 1)
 }
 
 fn moment(moment: raft::Moment) -> Moment {

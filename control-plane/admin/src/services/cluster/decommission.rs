@@ -69,13 +69,23 @@ pub(super) async fn drain_and_remove<R: Replica>(
             let mut reply = commit_removal(&admin, &next_step(&call), &node).await?;
             if let Some(warning) = outcome.warning(&node.id, timeout) {
                 warn!(node_id = %node.id, ?outcome, "data node was removed before it finished its requests in flight");
-                reply.warnings.push(warning);
+                reply.warnings.insert(0, warning);
             }
             Ok(reply)
         }
     });
     let finished = timeout_at(leave_by(call.deadline).into(), removal).await;
     finished.unwrap_or_else(|_| Err(AdminError::new(Reason::OutcomeUnknown, unfinished)))
+}
+
+/// Returns a warning if the last report of a data node had asynchronous events, which exist only on its disk.
+pub(super) fn lost_events(sessions: &dyn Sessions, node_id: &str) -> Option<Diagnostic> {
+    let line = sessions.nodes().into_iter().find(|line| line.id == node_id && line.pending_events > 0)?;
+    let message = format!(
+        "asynchronous events that the node has not finished are lost: {} at its last report",
+        line.pending_events
+    );
+    Some(warning("events-lost", node_id, message, "send the events again"))
 }
 
 async fn drain<R: Replica>(
@@ -174,7 +184,10 @@ impl DrainOutcome {
             Self::ConnectionLost => "disconnected before it finished draining".to_owned(),
             Self::TimedOut => format!("did not finish draining within {timeout:?}"),
         };
-        let message = format!("the data node {cause}; any usage, metrics and logs that it had not reported are lost");
+        let message = format!(
+            "the data node {cause}; any usage, metrics and logs that it had not reported are lost, as are its \
+             unfinished asynchronous events"
+        );
         Some(warning(
             "not-drained",
             node_id,

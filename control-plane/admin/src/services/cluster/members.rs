@@ -117,6 +117,8 @@ pub(super) async fn commit_removal<R: Replica>(
     call: &Call,
     node: &Node,
 ) -> Result<MembersReply, AdminError> {
+    // The removal deletes the node's record.
+    let lost_events = decommission::lost_events(&*admin.sessions, &node.id);
     let removed = RemovedNode {
         id: node.id.clone(),
         role: node.role.clone(),
@@ -135,7 +137,9 @@ pub(super) async fn commit_removal<R: Replica>(
     }
     info!(node_id = %node.id, role = %node.role, actor = %call.actor, "node removed");
     gone(admin, call, node.raft_id).await?;
-    Ok(reply(admin, node, "removed", false))
+    let mut reply = reply(admin, node, "removed", false);
+    reply.warnings.extend(lost_events);
+    Ok(reply)
 }
 
 /// Transfers leadership to another voter.

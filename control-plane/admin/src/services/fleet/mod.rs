@@ -1,6 +1,7 @@
 //! The `Fleet` service: the nodes and the revisions that they serve.
 
 mod drain;
+mod stale;
 mod team_filter;
 
 use std::time::{Duration, Instant};
@@ -26,12 +27,19 @@ use crate::{
 impl<R: Replica> fleet_server::Fleet for Admin<R> {
     async fn wait(&self, request: Request<WaitRequest>) -> Result<Response<WaitReply>, Status> {
         let call = Call::from_request(&request);
-        let WaitRequest { revision, timeout_ms, mut api_ids } = request.into_inner();
+        let WaitRequest { revision, timeout_ms, mut api_ids, stale_timeout_ms } = request.into_inner();
+        let within_deadline =
+            |ms| Duration::from_millis(ms).min(leave_by(call.deadline).saturating_duration_since(Instant::now()));
+        if let Some(timeout_ms) = stale_timeout_ms {
+            // A new leader may not have applied the latest records yet.
+            let latest = fresh_view(&self.replica, &call, false).await?.number();
+            let number = revision.map_or(latest, |revision| revision.number);
+            return Ok(Response::new(stale::wait(self, number, within_deadline(timeout_ms)).await?));
+        }
         let revision = revision.ok_or_else(|| {
             AdminError::invalid("revision", "the request must specify the configuration revision to wait for", "")
         })?;
-        let left = leave_by(call.deadline).saturating_duration_since(Instant::now());
-        let timeout = Duration::from_millis(timeout_ms).min(left);
+        let timeout = within_deadline(timeout_ms);
         let team_apis = call.team().map(|team| TeamApis::new(&self.replica.view(), team));
         if let Some(apis) = &team_apis {
             apis.limit_wait(&mut api_ids);

@@ -48,6 +48,8 @@ impl TeamApis {
     pub(super) fn filter_node(&self, node: &mut NodeLine) {
         node.broken_apis.retain(|id| self.contains(id));
         node.broken.retain(|broken| self.contains(&broken.api_id));
+        // The number includes the events of other teams.
+        node.pending_events = 0;
         let mut provisioning = node.health.take().unwrap_or_default().provisioning;
         // The unnamed entries show whether the node's list is full.
         provisioning

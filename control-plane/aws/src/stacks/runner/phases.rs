@@ -143,7 +143,8 @@ impl Run {
         self.wait_for_data_nodes().await;
         let is_new = self.stack.status == Status::CreateInProgress;
         let next = if is_new { Status::CreateComplete } else { Status::UpdateCompleteCleanupInProgress };
-        self.transition(next, None, |transaction, stack| {
+        let warning = if is_new { self.stale_nodes_warning().await } else { None };
+        self.transition(next, warning, |transaction, stack| {
             if stack.is_run_by_parent() && !is_new {
                 stack.previous_outputs.get_or_insert_with(|| stack.outputs.clone());
             } else {
@@ -183,6 +184,11 @@ impl Run {
         if let Ok(revision) = admin.revision().await {
             admin.wait_for_data_nodes(revision).await;
         }
+    }
+
+    async fn stale_nodes_warning(&self) -> Option<String> {
+        let admin = self.context(&Instance::default()).ok()?.client(None).ok()?;
+        admin.stale_nodes_warning().await
     }
 
     /// Deletes the resources that an update has replaced or removed, except those that the baseline of a rollout may need.
@@ -236,6 +242,7 @@ impl Run {
                 Vec::from_iter(ids).join(", ")
             ));
         }
+        notes.extend(self.stale_nodes_warning().await);
         let awaited = if can_resume && !deferred.is_empty() { awaited } else { Vec::new() };
         self.transition(Status::UpdateComplete, (!notes.is_empty()).then(|| notes.join(" ")), |_, stack| {
             stack.operation.awaited.clone_from(&awaited);
@@ -303,7 +310,8 @@ impl Run {
             return Err(self.failed_to("delete", failed));
         }
         let next = if status == Status::DeleteInProgress { Status::DeleteComplete } else { Status::RollbackComplete };
-        self.transition(next, self.with_cause(None), |transaction, stack| {
+        let warning = if next == Status::DeleteComplete { self.stale_nodes_warning().await } else { None };
+        self.transition(next, self.with_cause(warning), |transaction, stack| {
             transaction.rows.extend(transaction.state.0.release_all(&stack.key));
             stack.version.imports.clear();
             if next == Status::DeleteComplete {

@@ -279,6 +279,7 @@ async fn import(session: &Session, file: &std::path::Path, start: ImportCsvStart
         .await;
     bar.finish_and_clear();
     let result = result?;
+    session.report_stale_nodes(result.revision.as_ref()).await;
     report(session, &result)?;
     if result.updated.is_none() && result.unchanged > 0 {
         let message = "the control node runs an older release whose import cannot update existing API keys; upgrade it \

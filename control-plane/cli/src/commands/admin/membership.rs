@@ -69,7 +69,14 @@ pub(crate) async fn remove_data_node(
     DrainOptions { force, drain_timeout }: DrainOptions,
     consent: Confirmation,
 ) -> Result<(), CliError> {
-    session.consent(consent, &format!("permanently remove data node {node} from the cluster"))?;
+    let mut action = format!("permanently remove data node {node} from the cluster");
+    // The operator can still save the events by starting the node.
+    if !consent.yes
+        && let Ok(events @ 1..) = super::node::waiting_events(session, &node).await
+    {
+        action.push_str(&format!(" and lose the asynchronous events that wait on it ({events} at its last report)"));
+    }
+    session.consent(consent, &action)?;
     let drain_timeout_ms = Some(u64::try_from(drain_timeout.as_millis()).unwrap_or(u64::MAX));
     let message = RemoveNodeRequest { node, role: Some(Role::Data.name()), force, drain_timeout_ms };
     if force {

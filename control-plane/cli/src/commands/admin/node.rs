@@ -16,7 +16,7 @@ use crate::{
     output::table::{Column, column},
 };
 
-const COLUMNS: [Column; 8] = [
+const COLUMNS: [Column; 9] = [
     column("ID", "id"),
     column("ROLE", "role"),
     column("ADDRESS", "address"),
@@ -25,6 +25,7 @@ const COLUMNS: [Column; 8] = [
     column("BROKEN", "brokenApis"),
     column("VERSION", "version"),
     column("LOCATION", "edgeLocation"),
+    column("PRESENCE", "presence"),
 ];
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq, ValueEnum)]
@@ -146,6 +147,12 @@ async fn every(session: &Session, role: Option<Role>) -> Result<Vec<NodeLine>, C
     }
 }
 
+/// Returns the last reported number of asynchronous events on a disconnected data node.
+pub(crate) async fn waiting_events(session: &Session, named: &str) -> Result<u64, CliError> {
+    let nodes = every(session, Some(Role::Data)).await?;
+    Ok(nodes.iter().filter(|node| is_named(node, named) && node.state == "gone").map(|node| node.pending_events).sum())
+}
+
 /// Checks that a data node has this ID.
 ///
 /// # Errors
@@ -203,6 +210,11 @@ fn node_json(node: &NodeLine, freshness: Freshness) -> Value {
     } else {
         value["privateAddress"] = (!node.private_address.is_empty()).then_some(&*node.private_address).into();
         value["edgeLocation"] = (!node.edge_location.is_empty()).then_some(&*node.edge_location).into();
+        value["presence"] = (!node.presence.is_empty()).then_some(&*node.presence).into();
+        value["presenceDate"] = (node.presence_since_ms > 0).then_some(node.presence_since_ms / 1000).into();
+        if node.pending_events > 0 {
+            value["pendingEvents"] = node.pending_events.into();
+        }
         value["controlNode"] = node.control_node.clone().into();
         value["brokenApis"] = node.broken_apis.clone().into();
         value["broken"] = node.broken.iter().map(broken_json).collect();

@@ -375,6 +375,9 @@ async fn upload(
         })
         .await;
     bar.finish_and_clear();
+    if let Ok(ImportResult { revision: Some(revision), .. }) = &result {
+        session.report_stale_nodes(Some(revision)).await;
+    }
     result.map_err(|error| {
         if protocol.is_some() && error.diagnostics.iter().any(|diagnostic| diagnostic.at == "chunk") {
             return CliError::failed(

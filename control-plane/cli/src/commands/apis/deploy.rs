@@ -19,7 +19,7 @@ use crate::{
         session::{Session, ShowValue},
     },
     error::{CliError, diagnostic_json},
-    output::{document::stored_json, revision_json},
+    output::{document::stored_json, plural::counted, revision_json, stale_nodes},
 };
 
 /// The hosts that names under `localhost` resolve to (RFC 6761, section 6.3).
@@ -63,7 +63,7 @@ pub(crate) async fn deploy(
 ) -> Result<(Deployed, Result<(), CliError>), CliError> {
     let began = Instant::now();
     let Step { api_id, stage, operation, origin } = step;
-    let reply = session.change(vec![operation]).await?;
+    let reply = session.commit(vec![operation]).await?;
     // The result is either the deployment or the stage that serves it.
     let deployment_id = reply.results.iter().map(stored_json).find_map(|document| {
         let field = |key: &str| document.get(key).and_then(Value::as_str).map(str::to_owned);
@@ -195,8 +195,9 @@ impl Deployed {
         };
         if let Some(served) = &self.served {
             let count = served.nodes.iter().filter(|node| node.state == "served").count();
-            let nodes = if count == 1 { "1 data node".to_owned() } else { format!("all {count} data nodes") };
-            text.push_str(&format!("\nserved by {nodes} after {} ms", self.milliseconds));
+            let all = if count > 1 && stale_nodes::warning().is_none() { "all " } else { "" };
+            let nodes = counted(count, "data node");
+            text.push_str(&format!("\nserved by {all}{nodes} after {} ms", self.milliseconds));
         }
         for line in self.addresses().into_iter().chain(self.calls()).chain(self.nowhere()) {
             text.push_str("\n  ");

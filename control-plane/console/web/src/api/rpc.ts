@@ -18,6 +18,10 @@ const GRPC_UNAUTHENTICATED = "16";
 /** Set when the control node rejects the session. */
 export const isSignedOut = new Store(false);
 
+const CHANGE_METHODS = new Set(["Config/Change", "Config/Apply", "Apis/Import", "Keys/ImportCsv", "Teams/Assign", "Teams/Share"]);
+/** Counts the successful calls that may have changed the configuration. */
+export const changeCount = new Store(0);
+
 export class RpcError extends Error {
   constructor(
     message: string,
@@ -91,7 +95,9 @@ export async function stream<I extends DescMessage, O extends DescMessage>(
   const headers = { "content-type": "application/grpc-web+proto" };
   try {
     const response = await request(`rpc/${method.parent.typeName}/${method.name}`, { method: "POST", headers, body, signal });
-    return (await readMessages(response)).map((message) => fromBinary(method.output, message));
+    const messages = await readMessages(response);
+    if (CHANGE_METHODS.has(`${method.parent.name}/${method.name}`)) changeCount.set(changeCount.value + 1);
+    return messages.map((message) => fromBinary(method.output, message));
   } catch (error) {
     if (hasCode(error, "unauthenticated")) isSignedOut.set(true);
     throw error;

@@ -1,5 +1,6 @@
 import type { Diagnostic } from "@gen/model/v1/document_pb";
 import { X } from "lucide";
+import { staleWarning } from "../api/stale-nodes";
 import { capitalize, plural } from "../lib/format";
 import { groupProblems, summarize, type ProblemGroup } from "../lib/problem-groups";
 import { Store, useStore } from "../lib/store";
@@ -41,12 +42,26 @@ function Line({ toast }: { toast: Toast }) {
   );
 }
 
+/** Stays on every page until it is dismissed, or all nodes confirm a later change. */
+function StaleNodes() {
+  const warning = useStore(staleWarning);
+  if (!warning) return null;
+  return (
+    <Notice tone="warning">
+      <div class="row spread">
+        <span>{capitalize(warning)}</span>
+        <Button variant="quiet" icon={X} label="Dismiss the warning" onClick={() => staleWarning.set("")} />
+      </div>
+    </Notice>
+  );
+}
+
 export function Toasts() {
   const [toast, opened] = [useStore(current), useStore(details)];
   const close = () => details.set(undefined);
   return (
     <>
-      <div class="toasts" aria-live="polite">{toast && <Line toast={toast} />}</div>
+      <div class="toasts" aria-live="polite"><StaleNodes />{toast && <Line toast={toast} />}</div>
       {opened && <Dialog title={opened.message} onClose={close}><GroupList groups={opened.groups} /><div class="row end"><Button onClick={close}>Close</Button></div></Dialog>}
     </>
   );

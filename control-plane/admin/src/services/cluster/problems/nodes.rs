@@ -12,7 +12,10 @@ use sluice_raft::ProposeError;
 use sluice_state::View;
 
 use super::confinement;
-use crate::{node::replica::Replica, services::admin::Admin};
+use crate::{
+    node::{clock::utc, replica::Replica},
+    services::admin::Admin,
+};
 
 /// Free space below which a control node gets a warning: four times the default disk reserve, and twice the threshold for dropping
 /// telemetry.
@@ -28,8 +31,9 @@ pub(super) fn detect<R: Replica>(admin: &Admin<R>, view: &View<R::Tables>) -> Ve
     let lines = admin.sessions.nodes();
     // A new leader does not know the data nodes yet.
     if admin.sessions.here().is_some() {
-        problems.extend(missing_data_nodes(view, &lines));
+        problems.extend(no_data_node(view, &lines));
     }
+    problems.extend(lines.iter().filter(|line| line.state == "gone").flat_map(absent_data_node));
     for line in lines.iter().filter(|line| line.state != "gone") {
         let at = format!("data node {}", line.id);
         problems.extend(compile_errors(&at, line));
@@ -44,7 +48,9 @@ pub(super) fn detect<R: Replica>(admin: &Admin<R>, view: &View<R::Tables>) -> Ve
     problems.extend((level < LEVEL).then(|| unfinished_upgrade(level)));
     for node in view.nodes() {
         if node.role == "data" && connected.as_ref().is_some_and(|connected| !connected.contains(&node.id)) {
-            // Replaced containers leave such rows behind.
+            // A disconnected node cannot renew its certificate, so only the expiry is news.
+            problems
+                .extend(overdue_certificate(&node, now, admin.about.certificate_lifetime).filter(Diagnostic::is_error));
             continue;
         }
         problems.extend(overdue_certificate(&node, now, admin.about.certificate_lifetime));
@@ -76,19 +82,37 @@ pub(super) fn detect_for_team(view: &StateView, team: &str, lines: &[NodeLine]) 
     problems
 }
 
-fn missing_data_nodes(view: &StateView, lines: &[NodeLine]) -> Vec<Diagnostic> {
-    let gone = lines.iter().filter(|line| line.state == "gone" && line.health.is_some()).map(|line| {
-        let hint = format!("start the node, or run `sluice node remove {}`", line.id);
-        Diagnostic::warning("node-gone", format!("data node {}", line.id), "the node has disconnected without a drain")
-            .hint(hint)
-    });
+fn absent_data_node(line: &NodeLine) -> Vec<Diagnostic> {
+    let NodeLine { id, address, presence, pending_events, applied_number, .. } = line;
+    let at = format!("data node {id}");
+    let mut problems = Vec::new();
+    if presence == "missing" {
+        let since = match line.presence_since_ms {
+            0 => "is missing".to_owned(),
+            since_ms => format!("has been missing since {}", utc(since_ms)),
+        };
+        let message = format!(
+            "the node at {address} {since}; if it is running, it receives no changes (last known revision: {applied_number})"
+        );
+        let hint = format!("start or reconnect the node, or shut it down and run `sluice node remove {id}`");
+        problems.push(Diagnostic::warning("node-gone", &at, message).hint(hint));
+    }
+    if matches!(presence.as_str(), "missing" | "stopped") && *pending_events > 0 {
+        let message =
+            format!("asynchronous events are waiting on this {presence} node: {pending_events} at its last report");
+        let hint = "start the node with its data directory; removing it loses the events";
+        problems.push(Diagnostic::warning("events-waiting", at, message).hint(hint));
+    }
+    problems
+}
+
+fn no_data_node(view: &StateView, lines: &[NodeLine]) -> Option<Diagnostic> {
     let is_served = lines.iter().any(|line| matches!(line.state.as_str(), "serving" | "broken" | "connected"));
     let has_stages = !view.list::<&str>(Table::Stage, &[], None, 1).items.is_empty();
-    let none = (has_stages && !is_served).then(|| {
+    (has_stages && !is_served).then(|| {
         Diagnostic::error("no-data-node", "cluster", "no data node serves the deployed stages")
             .hint("start a data node, or end its drain; `sluice node list` shows their states")
-    });
-    gone.chain(none).collect()
+    })
 }
 
 fn control_nodes<R: Replica>(admin: &Admin<R>, members: &[Member]) -> Vec<Diagnostic> {
@@ -200,6 +224,11 @@ fn local_faults(at: &str, health: &NodeHealth) -> Vec<Diagnostic> {
             Diagnostic::error("limits-not-shared", at, message)
                 .hint("check the leader's CPU, and the network between the nodes")
         }),
+        health.limits_unstable.then(|| {
+            let message = "the node lost the leader at least 10 times in a minute, so its rate limits are less exact";
+            Diagnostic::warning("limits-unstable", at, message)
+                .hint("check the leader's CPU, and the network between the nodes for stalls and lost packets")
+        }),
         (!health.limits_relay.is_empty()).then(|| {
             let message =
                 format!("the node cannot reach the leader, and shares limits through {}", health.limits_relay);
@@ -259,7 +288,9 @@ fn overdue_certificate(node: &Node, now: Duration, lifetime: Duration) -> Option
             format!("the node has not renewed its certificate, which expires in {} h", left.as_secs() / 3_600);
         Diagnostic::warning("node-certificate", name(node), message)
     };
-    Some(problem.hint("check the node's log, clock and disk; a data node with an expired certificate must join again"))
+    Some(problem.hint(
+        "check the node's log, clock and disk; a data node with an expired certificate must join again or be removed",
+    ))
 }
 
 #[cfg(test)]

@@ -27,7 +27,7 @@ impl Gateway {
             return Ok(Self::Domain(url));
         }
         // Unlike `Fleet.ListNodes`, this call is open to access keys. It lists the nodes whatever revision they serve.
-        let request = WaitRequest { revision: Some(Revision::default()), timeout_ms: 0, api_ids: Vec::new() };
+        let request = WaitRequest { revision: Some(Revision::default()), ..WaitRequest::default() };
         let reply = FleetClient::new(admin.channel()).wait(request).await;
         let nodes = reply.map(|reply| reply.into_inner().nodes).unwrap_or_default();
         let nodes = nodes.into_iter().filter(|node| !node.address.is_empty() && node.edge_location.is_empty());

@@ -130,6 +130,7 @@ impl Restore {
             .await;
         bar.finish_and_clear();
         let result = result?;
+        session.report_stale_nodes(result.revision.as_ref()).await;
         if result.history.is_none() && !self.configuration_only {
             session.output.note(
                 "warning: this control node runs release 0.1.0, which does not restore usage, quota state or the audit trail \
@@ -159,7 +160,9 @@ impl Restore {
             })
             .await;
         bar.finish_and_clear();
-        print_result(session, &what, &result?);
+        let result = result?;
+        session.report_stale_nodes(result.revision.as_ref()).await;
+        print_result(session, &what, &result);
         Ok(())
     }
 

@@ -40,6 +40,7 @@ pub(super) async fn run(session: &Session, wait: Duration) -> Result<(), CliErro
     }
     let timeout = wait.saturating_sub(started.elapsed()).max(session.timeout);
     let status = fetch(session, GetCredentialKeyRequest { list_secrets: true }, timeout).await?;
+    session.report_stale_nodes(None).await;
     print(session, &status);
     if status.in_progress {
         let message = "the new credential key is active, but some secrets still use the old one; the leader continues to re-encrypt them";

@@ -63,6 +63,9 @@ impl Assignment {
             .client
             .call(session.timeout, message, async |channel, request| TeamsClient::new(channel).assign(request).await)
             .await?;
+        if !dry_run {
+            session.report_stale_nodes(reply.revision.as_ref()).await;
+        }
         print_change(session, if dry_run { "would assign" } else { "assigned" }, &target, reply);
         Ok(())
     }
@@ -94,6 +97,7 @@ impl Sharing {
             .client
             .call(session.timeout, message, async |channel, request| TeamsClient::new(channel).share(request).await)
             .await?;
+        session.report_stale_nodes(reply.revision.as_ref()).await;
         print_change(session, verb, &format!("with {}", Owner::from_name(&self.team)), reply);
         Ok(())
     }

@@ -210,7 +210,7 @@ async fn endpoint(session: &Session, api_id: &str) -> Result<String, CliError> {
     if let Some(url) = account["executeApiUrl"].as_str() {
         return Ok(url.trim_end_matches('/').replacen("://", &format!("://{api_id}."), 1));
     }
-    let message = WaitRequest { revision: Some(Revision::default()), timeout_ms: 0, api_ids: Vec::new() };
+    let message = WaitRequest { revision: Some(Revision::default()), ..WaitRequest::default() };
     let reply = session
         .client
         .read(session.timeout, message, async |channel, request| FleetClient::new(channel).wait(request).await);

@@ -40,7 +40,7 @@ impl FlushCache {
         let Self { api, stage, wait } = self;
         let api_id = session.id_of(&API, &api).await?;
         let flush = FlushStageCache { api_id: api_id.clone(), stage_name: stage.clone() };
-        let reply = session.change(vec![operation::Kind::FlushStageCache(flush)]).await;
+        let reply = session.commit(vec![operation::Kind::FlushStageCache(flush)]).await;
         let reply = reply.map_err(|failure| STAGE.with_list_hint(failure, &[&api_id, &stage]))?;
         let has_cache = reply.results.first().is_some_and(has_cache);
         let (served, waited) = match wait.served(session, reply.revision.as_ref(), &api_id).await {

@@ -57,6 +57,11 @@ function AlarmSummary({ query }: { query: Query<AlarmLine[]> }) {
   );
 }
 
+function absence({ state, presence, presenceSinceMs }: NodeLine) {
+  const isAbsent = state === "gone" && ["missing", "stopped"].includes(presence);
+  return isAbsent && presenceSinceMs > 0n && <p class="muted">{presence} since {timestamp(presenceSinceMs)}</p>;
+}
+
 function Nodes() {
   const query = useQuery([], async (signal) => {
     const nodes = collect((pageToken) => call(Fleet.method.listNodes, { pageToken }, signal));
@@ -78,7 +83,7 @@ function Nodes() {
               columns={[
                 ["Node", (node) => <code>{node.id}</code>],
                 ["Role", (node) => (node.edgeLocation ? `edge (${node.edgeLocation})` : node.role), "nowrap"],
-                ["State", (node) => <><Badge tone={NODE_TONES[node.state]}>{node.state}</Badge>{problems(node).map((text) => <p class="field-error">{text}</p>)}</>],
+                ["State", (node) => <><Badge tone={NODE_TONES[node.state]}>{node.state}</Badge>{absence(node)}{problems(node).map((text) => <p class="field-error">{text}</p>)}</>],
                 ["Address", (node) => node.address, "nowrap"],
                 ["Version", (node) => node.version],
                 ["Revision", (node) => <>{node.role === "data" && node.appliedNumber < current && <Badge tone="warning">{plural(Number(current - node.appliedNumber), "revision")} behind</Badge>} {String(node.appliedNumber)}</>, "number"],
