@@ -26,11 +26,17 @@ ASYNCHRONOUS = {
 
 
 @pytest.fixture
-def queue(tmp_path):
+def nodes(tmp_path):
+    with start_control_nodes(tmp_path, "--plaintext") as started:
+        yield started
+
+
+@pytest.fixture
+def queue(tmp_path, nodes):
     """A data node that has not started, a callable that sends it an event for version 1 of a function, and the function's output."""
     output = tmp_path / "output"
     output.mkdir()
-    with start_control_nodes(tmp_path, "--plaintext") as nodes, contextlib.ExitStack() as stack:
+    with contextlib.ExitStack() as stack:
         key = nodes.create_user("ci", "deployer")
         members = {"Code": {"ZipFile": archive({"app.py": HANDLER})}, "Environment": {"Variables": {"OUTPUT": str(output)}}}
         function = create_function(nodes.client("lambda", key), Runtime="python3.12", Handler="app.handler", Publish=True, **members)
@@ -57,6 +63,32 @@ def test_accepted_events_survive_a_kill(queue):
 
     eventually(is_empty)
     assert [(output / response.headers["x-amzn-requestid"]).read_text() for response in responses] == [f"{n} 1" for n in range(20)]
+
+
+@pytest.mark.slow
+@pytest.mark.parametrize("presence", ["stopped", "missing"])
+def test_events_on_an_absent_node_are_a_problem_and_its_removal_counts_them(queue, nodes, presence):
+    node, send, _ = queue
+    node.start("--drain-delay=0s", "--drain-timeout=1s").wait_until_ready()
+    address = node.addresses["http"]
+    assert {send(number).status for number in range(16)} == {202}
+
+    def is_listed(expected):
+        line = nodes.cli("node", "get", address)
+        assert (line["presence"], line.get("pendingEvents")) == (expected, 16)
+
+    if presence == "stopped":
+        node.process.terminate()
+    else:
+        eventually(lambda: is_listed("serving"))
+        node.kill()
+    node.process.wait(60)
+    eventually(lambda: is_listed(presence))
+    assert len(nodes.problems("events-waiting")) == 1
+    assert "16 at its last report" in nodes.run("node", "remove", address).stderr
+    warnings = {warning["code"]: warning["message"] for warning in nodes.cli("node", "remove", address, "--yes")["warnings"]}
+    assert "16 at its last report" in warnings["events-lost"]
+    assert not nodes.problems("events-waiting")
 
 
 def test_full_disk_rejects_events_until_there_is_space(queue):
