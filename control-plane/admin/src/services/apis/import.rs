@@ -120,11 +120,7 @@ pub(super) async fn import<R: Replica>(
     let start = started(&mut requests).await?;
     let upload = received(&mut requests, start.size, replies).await?;
     let view = fresh_view(&admin.replica, call, false).await?;
-    let mut asked = [&prost::Message::encode_to_vec(&start)[..], blake3::hash(&upload.bytes).as_bytes()].concat();
-    asked.extend(prost::Message::encode_to_vec(&ImportParameters { values: upload.values.clone() }));
-    asked.extend(upload.aws.iter().flat_map(prost::Message::encode_to_vec));
-    asked.extend(upload.protocol.iter().flat_map(|protocol| protocol.as_str().bytes()));
-    let request = admin.request_id_of(call, &start.request_id, &asked)?;
+    let request = admin.request_id_of(call, &start.request_id, &fingerprint(&start, &upload))?;
     let ids = Ids::for_request(&call.actor, &request.id);
     let target = target(&view, &start, &mut ids.clone());
     if let (Err(error), None) = (&target, &upload.aws) {
@@ -137,13 +133,7 @@ pub(super) async fn import<R: Replica>(
     let (api_id, update) = match target {
         Ok(target) => target,
         // AWS reads the file before it looks for the API.
-        Err(error) => {
-            let unreadable = run_blocking(move || {
-                let _place = place;
-                aws_import::unreadable_file_error(&upload.bytes, &start.file_name)
-            });
-            return Err(unreadable.await?.unwrap_or(error));
-        }
+        Err(error) => return Err(unreadable_file_error(upload, start, place).await?.unwrap_or(error)),
     };
     let values = Arc::new(look_up(&admin.outside(call), found, SecretMode::Compare).await?);
     let references = Arc::clone(&values);
@@ -195,6 +185,15 @@ pub(super) async fn import<R: Replica>(
         }
     };
     Ok(ImportReply { kind: Some(import_reply::Kind::Result(result)) })
+}
+
+/// Returns the bytes by which a retry of this import is recognized.
+fn fingerprint(start: &ImportStart, upload: &Upload) -> Vec<u8> {
+    let mut bytes = [&prost::Message::encode_to_vec(start)[..], blake3::hash(&upload.bytes).as_bytes()].concat();
+    bytes.extend(prost::Message::encode_to_vec(&ImportParameters { values: upload.values.clone() }));
+    bytes.extend(upload.aws.iter().flat_map(prost::Message::encode_to_vec));
+    bytes.extend(upload.protocol.iter().flat_map(|protocol| protocol.as_str().bytes()));
+    bytes
 }
 
 async fn started(
@@ -302,6 +301,18 @@ async fn prepare<R: Replica>(
         let parameters = Parameters::new(upload.values.clone(), account);
         let found = references::in_openapi(&upload.bytes, &start.file_name, &parameters);
         PreparedUpload { upload, start, found, file_memory, stored_memory, place }
+    })
+    .await
+}
+
+async fn unreadable_file_error(
+    upload: Upload,
+    start: ImportStart,
+    place: import_limit::Place,
+) -> Result<Option<AdminError>, AdminError> {
+    run_blocking(move || {
+        let _place = place;
+        aws_import::unreadable_file_error(&upload.bytes, &start.file_name)
     })
     .await
 }
