@@ -84,7 +84,7 @@ pub enum RaftNodeError {
         /// The log directory.
         folder: PathBuf,
     },
-    /// A file of the log or state database is corrupt.
+    /// A file of the log or state database is corrupt, or the state lacks entries that were purged from the log.
     #[error(
         "{path} is damaged: {problem}; the node cannot start; check the disk, leave this node stopped and join a new node in its place, with an empty --data-dir, --join URL and a token from `sluice cluster token create --role control`; if this was the only control node, bootstrap a new cluster and restore a backup"
     )]

@@ -18,7 +18,7 @@ use crate::{
         AppliedPosition, StateStore, StoreSnapshot, checkpoint::StateCheckpoint, directories::Directories,
         image::ImageWriter,
     },
-    types::SnapshotMeta,
+    types::{LogId, SnapshotMeta},
 };
 
 /// Owns this node's state database and its checkpoints. Shared by the state machine, readers and the Raft gRPC service.
@@ -40,7 +40,7 @@ impl StateManager {
     /// Opens or creates the state and deletes leftovers from a crash. Retains up to `history_bytes_max` of the log `past`.
     ///
     /// # Errors
-    /// `Damaged` if the state is corrupt and cannot be rebuilt; `Storage` on I/O errors.
+    /// `Damaged` if the state is corrupt, missing or behind the purged log, and cannot be rebuilt; `Storage` on I/O errors.
     pub(crate) fn open(
         directories: Directories,
         growth: Arc<Growth>,
@@ -200,31 +200,37 @@ enum LogContinuity {
     Gap,
 }
 
-/// Opens the current state. A corrupt one is replaced with the newest checkpoint, or with an empty state if the log was never purged. Raft
-/// then replays the log, as after any restart.
+/// Opens the current state. One that is corrupt, missing or behind the purged log is replaced with the newest checkpoint, or with an empty
+/// state if the log was never purged. Raft then replays the log, as after any restart.
 fn current(
     directories: &Directories,
     checkpoints: &[Arc<StateCheckpoint>],
     log: &RetainedLog,
 ) -> Result<Arc<StateStore>, RaftNodeError> {
+    let damaged = |problem: String| RaftNodeError::Damaged { path: directories.states(), problem };
     let opened = match directories.current_state() {
         Ok(Some(folder)) => StateStore::open(folder, directories.memory()),
+        Ok(None) if !log.is_whole() => {
+            Err(damaged("the state is missing, and the Raft log no longer has its entries".to_owned()))
+        }
         Ok(None) => {
             let store = Arc::new(StateStore::open(directories.new_state(), directories.memory())?);
             directories.switch_to(store.path()).map_err(|error| directories.failure(&error))?;
             return Ok(store);
         }
-        Err(error) if error.kind() == std::io::ErrorKind::InvalidData => {
-            Err(RaftNodeError::Damaged { path: directories.states(), problem: error.to_string() })
-        }
+        Err(error) if error.kind() == std::io::ErrorKind::InvalidData => Err(damaged(error.to_string())),
         Err(error) => Err(directories.failure(&error)),
     };
     let damage = match opened {
-        Ok(store) => return Ok(Arc::new(store)),
+        Ok(store) => match log_gap(store.applied()?.log_id, log) {
+            Some(problem) => damaged(problem),
+            None => return Ok(Arc::new(store)),
+        },
         Err(damage @ RaftNodeError::Damaged { .. }) => damage,
         Err(failure) => return Err(failure),
     };
-    let again = checkpoints.last().map(|newest| ImageWriter::copy(newest, directories));
+    let usable = checkpoints.last().filter(|newest| log_gap(newest.meta().last_log_id, log).is_none());
+    let again = usable.map(|newest| ImageWriter::copy(newest, directories));
     let store = match again {
         Some(Ok(store)) => store,
         Some(Err(_)) | None if log.is_whole() => ImageWriter::empty(directories, &SnapshotMeta::default())?,
@@ -235,6 +241,13 @@ fn current(
     store.keep();
     directories.switch_to(store.path()).map_err(|error| directories.failure(&error))?;
     Ok(store)
+}
+
+/// Describes the entries after `applied` that were purged from the log, if there are any.
+fn log_gap(applied: Option<LogId>, log: &RetainedLog) -> Option<String> {
+    let first = applied.map_or(0, |id| id.index + 1);
+    let last = log.purged_index().filter(|purged| *purged >= first)?;
+    Some(format!("the state lacks entries {first} to {last}, and the Raft log no longer has them"))
 }
 
 /// Checks that this release supports the cluster's feature level.

@@ -145,6 +145,41 @@ async fn whichever_file_of_a_stopped_control_node_is_flipped_or_cut_the_node_say
     eprintln!("refused: {refused:#?}\nright: {right:#?}");
 }
 
+#[tokio::test(flavor = "multi_thread")]
+#[ignore = "slow tier"]
+async fn a_node_that_lost_its_state_refuses_to_start_and_a_new_node_replaces_it() {
+    let mut cluster = Cluster::founded(4, &["--raft-snapshot-interval", "10s"]).await;
+    cluster.grow().await;
+    cluster.grow().await;
+    // One entry for each key exceeds the number that a purge retains.
+    for key in 0..KEYS {
+        drop(change(&cluster.url(0), &request_id(), vec![new_key(&format!("key-{key}"), "")]).await.unwrap());
+    }
+    let lost = cluster.follower().await;
+    eventually("the log is purged", || async {
+        let response = get(cluster.http(lost), "/metrics", &[]).await.unwrap();
+        let metrics = String::from_utf8_lossy(response.body());
+        let purged = metrics.lines().find_map(|line| line.strip_prefix("sluice_raft_purged_index ")).unwrap();
+        if purged == "0" { Err("nothing is purged") } else { Ok(()) }
+    })
+    .await;
+    assert_eq!(cluster.stop(lost), Some(0));
+    for directory in ["raft/state", "raft/snapshots"] {
+        fs::remove_dir_all(cluster.data_dir(lost).join(directory)).unwrap();
+    }
+    cluster.restart(lost);
+    assert_eq!(outcome(&mut cluster, lost).await, Outcome::Ended(Some(1)));
+    let error = last_words(&cluster, lost);
+    assert!(error.contains("the state is missing") && error.contains("join a new node in its place"), "{error}");
+
+    cluster.kill(lost);
+    drop(cluster.cli().json(&["cluster", "remove", &(lost + 1).to_string(), "--yes"]));
+    cluster.lose_vote();
+    cluster.grow().await;
+    let expected = observer(&cluster).snapshot(&cluster.url(cluster.leader().await)).await.unwrap();
+    same(&cluster, 3, &expected, "the state").await;
+}
+
 /// Starts three control nodes with API keys, an API and a checkpoint each. Also returns the expected configuration revision and digest.
 async fn filled() -> (Cluster, SnapshotEnd) {
     let cluster = Cluster::start(3, &["--raft-snapshot-interval", "10s"]).await;

@@ -35,7 +35,12 @@ impl RetainedLog {
 
     /// Returns whether the log has never been purged.
     pub(crate) fn is_whole(&self) -> bool {
-        self.shared.position().purged.is_none()
+        self.purged_index().is_none()
+    }
+
+    /// Returns the index of the last purged entry. Raft can replay only later ones.
+    pub(crate) fn purged_index(&self) -> Option<u64> {
+        self.shared.position().purged.map(|id| id.index)
     }
 
     /// The first entry on disk; `None` for an empty log.
