@@ -16,8 +16,9 @@
 //! - An acknowledged command is synced to disk on a majority of the voters.
 //! - Every node applies the same commands in the same order.
 //! - A view of the state is immutable and never shows part of a batch.
-//! - A storage error stops the node, and a node that has lost its log does not start.
-//! - The public interface exposes no openraft or RocksDB types.
+//! - A storage error stops the node, and a node that has lost its log, or a state that it cannot rebuild, does not start.
+//! - A leader steps down when its lease expires.
+//! - The public interface exposes no openraft or RocksDB types, apart from the hidden `simulation` module.
 
 mod cluster_clock;
 mod compat;
@@ -37,10 +38,14 @@ mod raft;
 mod rewind;
 mod service;
 mod settings;
+#[doc(hidden)]
+pub mod simulation;
 mod state_manager;
+mod step_down;
 mod store;
 #[cfg(test)]
 mod suite;
+mod timeouts;
 mod types;
 
 #[doc(hidden)]
@@ -48,6 +53,7 @@ pub use compat::*;
 pub use disk::DiskShortage;
 pub use error::{ProposeError, RaftNodeError, ReadBarrierError, RewindError};
 pub use fail_points::FailPoints;
+pub use network::SlowLink;
 pub use raft::{Leadership, LogPositions, MemberStatus, ProposalResult, Raft, StateChanges, VoterClockSkew};
 pub use rewind::{HistoryPoint, HistoryWindow, RewindTo};
 pub use service::RaftService;

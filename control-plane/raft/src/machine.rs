@@ -10,7 +10,7 @@ use futures_util::{Stream, StreamExt};
 use openraft::{
     EntryPayload, OptionalSend, RaftSnapshotBuilder,
     entry::RaftEntry,
-    storage::{ApplyResponder, EntryResponder, RaftStateMachine, Snapshot},
+    storage::{ApplyResponder, EntryResponder, RaftStateMachine},
 };
 use prost::Message;
 use sluice_model::LEVEL;
@@ -22,7 +22,7 @@ use crate::{
     fail_points::Point,
     state_manager::StateManager,
     store::{AppliedPosition, StateStore, checkpoint::StateCheckpoint, image::ImageWriter},
-    types::{CommandReply, Entry, LogId, SnapshotMeta, StoredMembership, TypeConfig},
+    types::{CommandReply, Entry, LogId, Snapshot, SnapshotMeta, StoredMembership, TypeConfig},
 };
 
 /// The maximum number of log entries applied in one batch.
@@ -174,14 +174,10 @@ impl RaftStateMachine<TypeConfig> for StateMachine {
         Ok(())
     }
 
-    async fn get_current_snapshot(
-        &mut self,
-    ) -> io::Result<Option<Snapshot<Leader, u64, openraft::BasicNode, StateImage>>> {
+    async fn get_current_snapshot(&mut self) -> io::Result<Option<Snapshot>> {
         Ok(self.states.checkpoint().map(snapshot_of))
     }
 }
-
-type Leader = openraft::alias::CommittedLeaderIdOf<TypeConfig>;
 
 /// Builds Raft snapshots by taking RocksDB checkpoints of the state.
 pub(crate) struct CheckpointBuilder {
@@ -191,13 +187,13 @@ pub(crate) struct CheckpointBuilder {
 impl RaftSnapshotBuilder<TypeConfig> for CheckpointBuilder {
     type SnapshotData = StateImage;
 
-    async fn build_snapshot(&mut self) -> io::Result<Snapshot<Leader, u64, openraft::BasicNode, StateImage>> {
+    async fn build_snapshot(&mut self) -> io::Result<Snapshot> {
         let states = self.states.clone();
         blocking(move || states.take_checkpoint()).await?.map(snapshot_of)
     }
 }
 
-fn snapshot_of(checkpoint: Arc<StateCheckpoint>) -> Snapshot<Leader, u64, openraft::BasicNode, StateImage> {
+fn snapshot_of(checkpoint: Arc<StateCheckpoint>) -> Snapshot {
     Snapshot { meta: checkpoint.meta().clone(), snapshot: StateImage::Checkpoint(checkpoint) }
 }
 

@@ -46,9 +46,10 @@ use crate::{
     marker::MemberMarker,
     memory::MemoryBudget,
     meters::{LogMeters, Meters},
-    network::{Clients, Lane, MESSAGE_BYTES, Network, PeerRecords, free_bytes},
+    network::{Clients, Lane, MESSAGE_BYTES, Network, SlowLink, free_bytes},
     service::RaftService,
     state_manager::StateManager,
+    step_down::step_down_without_quorum,
     store::directories::Directories,
     types::TypeConfig,
 };
@@ -122,10 +123,7 @@ impl Raft {
         let config = Arc::new(settings.config()?);
         let runtime = RaftRuntime::start().map_err(|error| RaftNodeError::Settings { problem: error.to_string() })?;
         let handle = runtime.handle();
-        let append_timeout = settings.election_min;
-        let records = PeerRecords::new(settings.data_dir.clone(), settings.clock_skew_ms);
-        let (raft_id, cluster_id) = (settings.raft_id, settings.cluster_id.clone());
-        let network = Arc::new(Network::new(raft_id, cluster_id, append_timeout, records, dialer, handle.clone()));
+        let network = Arc::new(Network::new(&settings, dialer, handle.clone()));
         let (sender, leadership) = watch::channel(Leadership::default());
         let meters = Meters::register(metrics);
         let (core, log, states, flush) = {
@@ -163,6 +161,7 @@ impl Raft {
         let handle = self.inner.runtime.handle();
         let following = leadership::follow(core.clone(), sender, self.inner.meters.elections.clone());
         tasks.spawn_on(stop.clone().run_until_cancelled_owned(following), &handle);
+        tasks.spawn_on(stop.clone().run_until_cancelled_owned(step_down_without_quorum(core.clone())), &handle);
         let addresses = addresses::follow(core.clone(), self.inner.network.clone());
         tasks.spawn_on(stop.clone().run_until_cancelled_owned(addresses), &handle);
         // Weak: the task does not keep Raft alive.
@@ -251,6 +250,16 @@ impl Raft {
     /// Returns the disk shortage that blocks changes, if any. It is checked every second; only the leader checks other nodes.
     pub fn disk_shortage(&self) -> Option<DiskShortage> {
         self.inner.shortage.borrow().clone()
+    }
+
+    /// Returns the longest round trip between control nodes that this node's election timeouts allow.
+    pub fn round_trip_max(&self) -> Duration {
+        self.inner.settings.round_trip_max()
+    }
+
+    /// Returns this node's links whose round trip exceeds [`Raft::round_trip_max`]. Only leaders and candidates measure their links.
+    pub fn slow_links(&self) -> Vec<SlowLink> {
+        self.inner.network.round_trips.slow_links(Instant::now())
     }
 
     /// Returns this node's Raft ID.

@@ -9,8 +9,9 @@ use std::sync::Arc;
 
 use openraft::{
     ReadPolicy,
+    async_runtime::WatchReceiver,
     errors::{ForwardToLeader, LinearizableReadError, RaftError},
-    raft::{AppendEntriesRequest, AppendEntriesResponse, TransferLeaderError, TransferLeaderRequest, VoteRequest},
+    raft::{AppendEntriesRequest, AppendError, AppendResult, TransferLeaderError, TransferLeaderRequest, VoteRequest},
 };
 use sluice_proto::raft as message;
 use sluice_rpc::raft::raft_server;
@@ -65,9 +66,22 @@ impl RaftService {
         self.check_target(&request.cluster_id, request.target)?;
         let last_log_id = request.last_log_id.map(LogId::from_message).transpose().map_err(malformed)?;
         let mut rpc = VoteRequest::new(vote(request.vote)?, last_log_id);
-        rpc.leadership_transfer = request.leadership_transfer;
+        rpc.leadership_transfer_from = match request.leadership_transfer_from {
+            Some(leader) => Some(Vote::from_message(leader).map_err(malformed)?),
+            None if request.leadership_transfer => {
+                implied_transfer_source(self.core.server_metrics().borrow_watched().vote, rpc.vote)
+            }
+            None => None,
+        };
         Ok(rpc)
     }
+}
+
+/// Returns the leader that authorized a transfer to a `candidate` of release 0.4.0 or older, whose request names none.
+///
+/// The candidate campaigns for the term after that leader's. A delayed request therefore does not waive the lease of a later term.
+fn implied_transfer_source(current: Vote, candidate: Vote) -> Option<Vote> {
+    (current.leader_id.term.checked_add(1) == Some(candidate.leader_id.term)).then_some(current)
 }
 
 fn malformed(malformed: MessageError) -> Status {
@@ -91,13 +105,13 @@ fn vote_reply(reply: &openraft::raft::VoteResponse<TypeConfig>) -> Response<mess
     })
 }
 
-fn append_reply(reply: &AppendEntriesResponse<TypeConfig>) -> message::append_reply::Kind {
+fn append_reply(reply: &AppendResult<TypeConfig>) -> message::append_reply::Kind {
     use message::append_reply::{Conflict, Kind, Success};
     match reply {
-        AppendEntriesResponse::Success => Kind::Success(Success {}),
-        AppendEntriesResponse::PartialSuccess(Some(last)) => Kind::PartialSuccess(last.to_message()),
-        AppendEntriesResponse::PartialSuccess(None) | AppendEntriesResponse::Conflict => Kind::Conflict(Conflict {}),
-        AppendEntriesResponse::HigherVote(vote) => Kind::HigherVote(vote.to_message()),
+        // openraft accepts all entries of a request or none.
+        Ok(_) => Kind::Success(Success {}),
+        Err(AppendError::Conflict { .. }) => Kind::Conflict(Conflict {}),
+        Err(AppendError::HigherVote(vote)) => Kind::HigherVote(vote.to_message()),
     }
 }
 
@@ -184,5 +198,18 @@ impl raft_server::Raft for RaftService {
             Err(RaftError::Fatal(error)) => return Err(stopped(error)),
         };
         Ok(Response::new(message::ReadIndexReply { read_log_id, leader }))
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_transfer_to_an_older_release_waives_only_the_lease_of_the_previous_term() {
+        let leader = Vote::new_committed(5, 1);
+        for (term, expected) in [(5, None), (6, Some(leader)), (7, None)] {
+            assert_eq!(implied_transfer_source(leader, Vote::new(term, 2)), expected);
+        }
     }
 }

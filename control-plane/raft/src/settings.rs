@@ -8,6 +8,11 @@ use crate::{FailPoints, RaftNodeError};
 
 /// The minimum election timeout, in heartbeat intervals. With fewer, one late heartbeat triggers an election.
 const HEARTBEATS_MIN: u32 = 3;
+/// The round trips that the minimum election timeout must cover: the pre-vote and the vote.
+pub(crate) const ELECTION_MIN_ROUND_TRIPS: u32 = 2;
+/// The round trips that the maximum election timeout must cover. It is also the leader's lease. One heartbeat is in flight at a time, so
+/// an acknowledgement is two round trips old when the next arrives. The rest is for the heartbeat interval and for jitter.
+pub(crate) const ELECTION_MAX_ROUND_TRIPS: u32 = 4;
 /// The timeout for sending and installing a snapshot, after which the transfer restarts.
 const SNAPSHOT_TIMEOUT: Duration = Duration::from_secs(600);
 
@@ -87,6 +92,11 @@ impl RaftSettings {
         self.config().map(drop)
     }
 
+    /// Returns the longest round trip between control nodes that the election timeouts allow.
+    pub(crate) fn round_trip_max(&self) -> Duration {
+        (self.election_min / ELECTION_MIN_ROUND_TRIPS).min(self.election_max / ELECTION_MAX_ROUND_TRIPS)
+    }
+
     /// Builds and validates openraft's configuration.
     pub(crate) fn config(&self) -> Result<Config, RaftNodeError> {
         let ms = |duration: Duration| u64::try_from(duration.as_millis()).unwrap_or(u64::MAX);
@@ -101,8 +111,9 @@ impl RaftSettings {
             snapshot_policy: SnapshotPolicy::Never,
             max_in_snapshot_log_to_keep: self.kept_log_entries,
             enable_pre_vote: Some(true),
-            // The state may lag the log after a power failure, so a restarted leader must be re-elected before it serves requests.
+            // A restarted leader would campaign without a pre-vote, which could depose its successor.
             enable_leader_restore: Some(false),
+            backoff: Some("50ms 100ms 200ms ...500ms".to_owned()),
             ..Config::default()
         };
         config.validate().map_err(|error| RaftNodeError::Settings { problem: error.to_string() })

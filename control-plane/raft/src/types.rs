@@ -8,17 +8,14 @@ use bytes::Bytes;
 use openraft::{BasicNode, alias};
 use sluice_proto::raft::Outcome;
 
-/// The async runtime that openraft uses. The alias lets a simulation substitute another runtime.
-pub(crate) type Runtime = openraft_rt_tokio::TokioRuntime;
-
 openraft::declare_raft_types!(
     /// The openraft type configuration, in which log entries hold protobuf-encoded commands.
-    pub(crate) TypeConfig:
+    pub TypeConfig:
         D = EncodedCommand,
         R = CommandReply,
         NodeId = u64,
         Node = BasicNode,
-        AsyncRuntime = Runtime,
+        AsyncRuntime = openraft_rt_tokio::TokioRuntime,
 );
 
 pub(crate) type Entry = alias::EntryOf<TypeConfig>;
@@ -26,11 +23,12 @@ pub(crate) type LogId = alias::LogIdOf<TypeConfig>;
 pub(crate) type Vote = alias::VoteOf<TypeConfig>;
 pub(crate) type Membership = openraft::Membership<u64, BasicNode>;
 pub(crate) type StoredMembership = alias::StoredMembershipOf<TypeConfig>;
+pub(crate) type Snapshot = alias::SnapshotOf<TypeConfig, crate::machine::StateImage>;
 pub(crate) type SnapshotMeta = alias::SnapshotMetaOf<TypeConfig>;
 
 /// A `sluice.raft.v1.Command` as bytes. Cloning shares them.
 #[derive(Clone, PartialEq, Eq)]
-pub(crate) struct EncodedCommand(pub(crate) Bytes);
+pub struct EncodedCommand(pub Bytes);
 
 impl fmt::Debug for EncodedCommand {
     fn fmt(&self, formatter: &mut fmt::Formatter<'_>) -> fmt::Result {
@@ -45,9 +43,10 @@ impl fmt::Display for EncodedCommand {
 }
 
 /// The state machine's response to a command.
-#[derive(Debug, Clone)]
-pub(crate) struct CommandReply {
-    pub(crate) outcome: Outcome,
+#[derive(Debug, Clone, Default)]
+pub struct CommandReply {
+    /// The result of the command.
+    pub outcome: Outcome,
     /// The configuration revision number after this command.
-    pub(crate) number: u64,
+    pub number: u64,
 }

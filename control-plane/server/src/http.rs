@@ -33,6 +33,9 @@ use crate::management::{Client, Management};
 
 /// A node that cannot confirm its state with the leader within this time is not ready.
 const READY_TIMEOUT: Duration = Duration::from_secs(1);
+/// [`READY_TIMEOUT`] is extended to this many of the longest allowed round trips. A follower needs three: its own request, the leader's
+/// heartbeat in flight, and the next heartbeat.
+const READY_ROUND_TRIPS: u32 = 4;
 /// The time without a quorum acknowledgement after which a leader is no longer reported as one, because it cannot commit.
 const CONFIRMED_WITHIN: Duration = Duration::from_secs(5);
 /// Prometheus' text format.
@@ -102,7 +105,8 @@ impl Report {
         if *self.orders.borrow() == DrainCommand::Drain {
             return Err("the node is draining".to_owned());
         }
-        self.raft.read_barrier(Instant::now() + READY_TIMEOUT).await.map_err(|failure| failure.to_string())?;
+        let timeout = READY_TIMEOUT.max(self.raft.round_trip_max() * READY_ROUND_TRIPS);
+        self.raft.read_barrier(Instant::now() + timeout).await.map_err(|failure| failure.to_string())?;
         match self.raft.view().cluster() {
             Some(_) => Ok(()),
             None => Err("the cluster is not initialized yet".to_owned()),

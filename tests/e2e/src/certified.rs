@@ -7,12 +7,14 @@ use std::{
     net::SocketAddr,
     path::{Path, PathBuf},
     process::{Command, ExitStatus},
+    time::Duration,
 };
 
 use tempfile::TempDir;
 
 use crate::{
     cli::Cli,
+    peer_link::PeerLink,
     ports::free_address,
     process::{Process, program},
     wait::eventually,
@@ -34,6 +36,8 @@ struct Member {
     name: String,
     /// The listen addresses: admin, peer and HTTP for a control node; traffic, operations and peer for a data node.
     addresses: [SocketAddr; 3],
+    /// The peer address that a control node advertises instead of its own.
+    advertised: Option<SocketAddr>,
     process: Option<Process>,
 }
 
@@ -60,8 +64,23 @@ impl Certified {
     /// # Panics
     /// On timeout.
     pub async fn add_control(&mut self) {
+        self.join_control(Member::new("control", self.control.len())).await;
+    }
+
+    /// Like [`Self::add_control`], but the other nodes reach the new one through the returned link.
+    ///
+    /// # Panics
+    /// On timeout.
+    pub async fn add_distant_control(&mut self, round_trip: Duration) -> PeerLink {
+        let member = Member::new("control", self.control.len());
+        let link = PeerLink::start(member.addresses[1], round_trip).await;
+        self.join_control(Member { advertised: Some(link.address), ..member }).await;
+        link
+    }
+
+    async fn join_control(&mut self, member: Member) {
         let index = self.control.len();
-        self.control.push(Member::new("control", index));
+        self.control.push(member);
         if index == 0 {
             self.launch_control(0, &["--bootstrap"]);
         } else {
@@ -92,6 +111,11 @@ impl Certified {
         self.launch_control(index, &[]);
     }
 
+    /// Starts a control node that was stopped, with extra flags for this start.
+    pub fn restart_control_with(&mut self, index: usize, flags: &[&str]) {
+        self.launch_control(index, flags);
+    }
+
     /// Starts a data node that was stopped.
     pub fn restart_data(&mut self, index: usize) {
         let urls = (0..self.control.len()).map(|index| self.url(index)).collect::<Vec<_>>().join(",");
@@ -104,6 +128,9 @@ impl Certified {
         command.arg("--data-dir").arg(self.control_dir(index)).args(how).args(&self.flags);
         for (flag, address) in ["--listen-admin", "--listen-peer", "--listen-http"].iter().zip(member.addresses) {
             command.args([*flag, &address.to_string()]);
+        }
+        if let Some(address) = member.advertised {
+            command.args(["--advertise", &address.to_string()]);
         }
         let process = Process::start("sluice-control", &mut command, Some(self.log(&member.name)));
         self.control[index].process = Some(process);
@@ -289,6 +316,6 @@ fn text(path: &Path) -> String {
 impl Member {
     fn new(role: &str, index: usize) -> Self {
         let addresses = [free_address(), free_address(), free_address()];
-        Self { name: format!("{role}-{}", index + 1), addresses, process: None }
+        Self { name: format!("{role}-{}", index + 1), addresses, advertised: None, process: None }
     }
 }

@@ -23,6 +23,7 @@ pub mod machines;
 pub mod netns;
 pub mod node;
 pub mod outage;
+pub mod peer_link;
 pub mod ports;
 pub mod power;
 pub mod process;

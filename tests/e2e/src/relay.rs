@@ -66,8 +66,8 @@ impl Relay {
                     continue;
                 }
                 let ((from_caller, to_caller), (from_called, to_called)) = (caller.into_split(), called.into_split());
-                tokio::spawn(delay(from_caller, to_called, round_trip / 2));
-                tokio::spawn(delay(from_called, to_caller, round_trip / 2));
+                tokio::spawn(delay(from_caller, to_called, move || round_trip / 2));
+                tokio::spawn(delay(from_called, to_caller, move || round_trip / 2));
             }
         });
         Self { address, accepting }
@@ -101,7 +101,7 @@ async fn back(mut from: OwnedReadHalf, mut to: OwnedWriteHalf, deaf: Arc<AtomicB
     }
 }
 
-async fn delay(mut from: OwnedReadHalf, mut to: OwnedWriteHalf, latency: Duration) {
+pub(crate) async fn delay(mut from: OwnedReadHalf, mut to: OwnedWriteHalf, latency: impl Fn() -> Duration) {
     let (sender, mut in_flight) = mpsc::channel::<(Instant, Vec<u8>)>(1024);
     tokio::spawn(async move {
         while let Some((due, bytes)) = in_flight.recv().await {
@@ -113,7 +113,7 @@ async fn delay(mut from: OwnedReadHalf, mut to: OwnedWriteHalf, latency: Duratio
     });
     let mut buffer = vec![0; BUFFER_BYTES];
     while let Ok(count @ 1..) = from.read(&mut buffer).await {
-        if sender.send((Instant::now() + latency, buffer[..count].to_vec())).await.is_err() {
+        if sender.send((Instant::now() + latency(), buffer[..count].to_vec())).await.is_err() {
             break;
         }
     }

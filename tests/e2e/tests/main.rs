@@ -81,6 +81,7 @@ mod rolling;
 mod rotation;
 mod secrets;
 mod services;
+mod slow_links;
 mod stages;
 mod top;
 mod traffic;

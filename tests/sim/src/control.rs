@@ -3,15 +3,15 @@
 use std::{
     collections::BTreeMap,
     ops::Deref,
+    path::PathBuf,
     sync::{
         Arc, Mutex, PoisonError,
         atomic::{AtomicI64, Ordering},
     },
-    time::Duration,
 };
 
 use openraft::{BasicNode, Config, ServerState, SnapshotPolicy, async_runtime::WatchReceiver, vote::RaftLeaderId};
-use sluice_raft::Leadership;
+use sluice_raft::{Leadership, RaftSettings, simulation};
 use sluice_state::MemoryTables;
 use sluice_sync::{Fleet, LimitServer, SyncServer};
 use sluice_telemetry::Metrics;
@@ -34,10 +34,10 @@ use crate::{
     world::World,
 };
 
-/// The Raft heartbeat interval. It and the election timeouts match production.
-const HEARTBEAT: Duration = Duration::from_millis(100);
-pub(crate) const ELECTION_MIN: Duration = Duration::from_millis(600);
-pub(crate) const ELECTION_MAX: Duration = Duration::from_millis(1_200);
+/// Returns the default Raft settings. The simulation uses neither their directory nor their node's identity.
+pub(crate) fn raft_settings() -> RaftSettings {
+    RaftSettings::new(PathBuf::new(), 0, "simulated".to_owned(), String::new())
+}
 
 /// A simulated control node. This value persists across the node's crashes and restarts.
 pub(crate) struct Control {
@@ -147,10 +147,11 @@ impl Control {
         let core = Core::new(raft_id, Arc::new(self.config()?), peers, log, machine).await?;
         let (told, leadership) = watch::channel(Leadership::default());
         tokio::spawn(follow(world.clone(), core.clone(), told, life.clone(), raft_id));
+        tokio::spawn(simulation::step_down_without_quorum(core.clone()));
         tokio::spawn(promote_learners(core.clone(), life.clone()));
         let clock_off_ms = self.clock_off_ms.clone();
         let member = Member { raft_id, life, core, states, leadership, clock_off_ms };
-        let fleet = Fleet::start(SimSource::new(world.clone(), member.clone()));
+        let fleet = Fleet::start(SimSource::new(world.clone(), member.clone())).with_node_records();
         let sync = Arc::new(SyncServer::new(fleet.clone(), world.keys().clone(), &Metrics::new()));
         let limits = LimitServer::start(&fleet).with_overdrafts();
         world.started(raft_id, Running { member, fleet, sync, limits });
@@ -180,23 +181,11 @@ impl Control {
     }
 
     fn config(&self) -> anyhow::Result<Config> {
-        let ms = |time: Duration| u64::try_from(time.as_millis()).unwrap_or(u64::MAX);
         let circumstances = self.world.circumstances();
-        let config = Config {
-            cluster_name: "simulated".to_owned(),
-            heartbeat_interval: ms(HEARTBEAT),
-            election_timeout_min: ms(ELECTION_MIN),
-            election_timeout_max: ms(ELECTION_MAX),
-            install_snapshot_timeout: ms(Duration::from_secs(600)),
-            max_payload_entries: 1024,
-            snapshot_policy: SnapshotPolicy::LogsSinceLast(circumstances.snapshot_every),
-            max_in_snapshot_log_to_keep: circumstances.kept_log_entries,
-            enable_pre_vote: Some(true),
-            enable_leader_restore: Some(false),
-            backoff: "50ms 100ms 200ms ...500ms".to_owned(),
-            ..Config::default()
-        };
-        Ok(config.validate()?)
+        let settings = RaftSettings { kept_log_entries: circumstances.kept_log_entries, ..raft_settings() };
+        // Production triggers snapshots by size and age, which a run never reaches.
+        let snapshot_policy = SnapshotPolicy::LogsSinceLast(circumstances.snapshot_every);
+        Ok(Config { snapshot_policy, ..simulation::config(&settings)? })
     }
 }
 

@@ -20,7 +20,7 @@ use tonic::Status;
 use crate::{
     circumstances::Sabotage,
     clock,
-    control::{ELECTION_MAX, Member},
+    control::{Member, raft_settings},
     pipe,
     raft::{members::metrics_of, read, types::EncodedCommand},
     world::World,
@@ -95,7 +95,7 @@ impl Source for SimSource {
     }
 
     fn vote_lease(&self) -> Duration {
-        ELECTION_MAX
+        raft_settings().election_max
     }
 
     async fn caught_up(&self, deadline: Instant) -> bool {

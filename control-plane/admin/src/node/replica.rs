@@ -9,7 +9,7 @@ use sluice_proto::raft::{
 };
 use sluice_raft::{
     DiskShortage, HistoryWindow, Leadership, MemberStatus, ProposeError, Raft, RaftNodeError, ReadBarrierError,
-    RewindError, RewindTo, StateChanges, VoterClockSkew,
+    RewindError, RewindTo, SlowLink, StateChanges, VoterClockSkew,
 };
 use sluice_rpc::raft::peer_client::PeerClient;
 use sluice_state::{Rescope, TeamScope, View};
@@ -165,6 +165,11 @@ pub(crate) trait Replica: Clone + Send + Sync + 'static {
     /// Returns the voters whose clocks differ too much from the median.
     fn clocks_astray(&self) -> Vec<VoterClockSkew>;
 
+    /// Returns the links to other control nodes that are too slow for the election timeouts.
+    fn slow_links(&self) -> Vec<SlowLink> {
+        Vec::new()
+    }
+
     /// Returns a voter that could take over as leader.
     fn heir(&self) -> Option<u64>;
 
@@ -307,6 +312,10 @@ impl Replica for Raft {
 
     fn clocks_astray(&self) -> Vec<VoterClockSkew> {
         Raft::clocks_astray(self)
+    }
+
+    fn slow_links(&self) -> Vec<SlowLink> {
+        Raft::slow_links(self)
     }
 
     fn heir(&self) -> Option<u64> {

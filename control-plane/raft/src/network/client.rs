@@ -12,12 +12,11 @@ use openraft::{
     errors::{NetworkError, RPCError, ReplicationClosed, StreamingError, Timeout, Unreachable},
     network::{RPCOption, RPCTypes, RaftNetworkV2},
     raft::{
-        AppendEntriesRequest, AppendEntriesResponse, SnapshotResponse, TransferLeaderError, TransferLeaderRequest,
+        AppendEntriesRequest, AppendError, AppendResult, SnapshotResponse, TransferLeaderError, TransferLeaderRequest,
         TransferLeaderResponse, VoteRequest, VoteResponse,
     },
-    storage::Snapshot,
 };
-use sluice_identity::{Backoff, Channel};
+use sluice_identity::Channel;
 use sluice_proto::raft as message;
 use sluice_rpc::raft::raft_client::RaftClient;
 use tonic::{Code, Request, Response, Status};
@@ -26,10 +25,8 @@ use super::{Lane, Network, ack_tracker::LostEntriesError, image};
 use crate::{
     durable::{Durable, MessageError},
     machine::StateImage,
-    types::{LogId, TypeConfig, Vote},
+    types::{LogId, Snapshot, TypeConfig, Vote},
 };
-
-type Leader = openraft::alias::CommittedLeaderIdOf<TypeConfig>;
 
 /// The gRPC client that sends Raft RPCs to one other control node.
 pub(crate) struct PeerClient {
@@ -84,21 +81,13 @@ impl PeerClient {
     fn check_response(
         &self,
         rpc: &AppendEntriesRequest<TypeConfig>,
-        response: &AppendEntriesResponse<TypeConfig>,
+        response: &AppendResult<TypeConfig>,
     ) -> Result<(), LostEntriesError> {
         let acknowledged = &self.network.acknowledged;
         match response {
-            AppendEntriesResponse::Success => {
-                let last = rpc.entries.last().map(|entry| &entry.log_id).or(rpc.prev_log_id.as_ref());
-                acknowledged.note(self.target, rpc.vote, last);
-            }
-            AppendEntriesResponse::PartialSuccess(last) => {
-                acknowledged.note(self.target, rpc.vote, last.as_ref());
-            }
-            AppendEntriesResponse::Conflict => {
-                acknowledged.check(self.target, rpc.vote, rpc.prev_log_id.as_ref())?;
-            }
-            AppendEntriesResponse::HigherVote(_) => {}
+            Ok(last) => acknowledged.note(self.target, rpc.vote, last.as_ref()),
+            Err(AppendError::Conflict { log_id, .. }) => acknowledged.check(self.target, rpc.vote, Some(log_id))?,
+            Err(AppendError::HigherVote(_)) => {}
         }
         Ok(())
     }
@@ -107,10 +96,9 @@ impl PeerClient {
         &self,
         kind: Ballot,
         rpc: VoteRequest<TypeConfig>,
-        option: &RPCOption,
     ) -> Result<VoteResponse<TypeConfig>, RPCError<TypeConfig>> {
         let mut client = self.client(Lane::Urgent)?;
-        let limit = option.hard_ttl();
+        let limit = self.network.timeouts.message;
         let request = within(
             limit,
             message::VoteRequest {
@@ -118,13 +106,19 @@ impl PeerClient {
                 target: self.target,
                 vote: Some(rpc.vote.to_message()),
                 last_log_id: rpc.last_log_id.as_ref().map(Durable::to_message),
-                leadership_transfer: rpc.leadership_transfer,
-                leadership_transfer_from: None,
+                leadership_transfer: rpc.leadership_transfer_from.is_some(),
+                leadership_transfer_from: rpc.leadership_transfer_from.as_ref().map(Durable::to_message),
             },
         );
         let reply = match kind {
             Ballot::Vote => self.within(RPCTypes::Vote, limit, client.vote(request)).await?,
-            Ballot::PreVote => self.within(RPCTypes::Vote, limit, client.pre_vote(request)).await?,
+            Ballot::PreVote => {
+                let sent = Instant::now();
+                let reply = self.within(RPCTypes::Vote, limit, client.pre_vote(request)).await?;
+                // A cluster whose links are too slow for any leader has no heartbeats to measure.
+                self.network.round_trips.record(self.target, sent.elapsed(), Instant::now());
+                reply
+            }
         };
         let vote = required(reply.vote)?;
         let last_log_id = reply.last_log_id.map(LogId::from_message).transpose().map_err(invalid_response)?;
@@ -156,23 +150,13 @@ fn invalid_response(malformed: MessageError) -> RPCError<TypeConfig> {
 impl RaftNetworkV2<TypeConfig> for PeerClient {
     type SnapshotData = StateImage;
 
-    fn backoff(&self) -> Option<openraft::network::Backoff> {
-        let mut backoff = Backoff::new(Duration::from_millis(50), Duration::from_millis(500));
-        Some(openraft::network::Backoff::new(std::iter::repeat_with(move || backoff.next_delay())))
-    }
-
     async fn append_entries(
         &mut self,
         rpc: AppendEntriesRequest<TypeConfig>,
-        option: RPCOption,
-    ) -> Result<AppendEntriesResponse<TypeConfig>, RPCError<TypeConfig>> {
+        _option: RPCOption,
+    ) -> Result<AppendResult<TypeConfig>, RPCError<TypeConfig>> {
         let mut client = self.client(self.lane)?;
-        // openraft's timeout is one heartbeat interval. Entries need longer, because the peer syncs them before responding.
-        let append_timeout = if rpc.entries.is_empty() { Duration::ZERO } else { self.network.append_timeout };
-        let entries: Vec<_> = rpc.entries.iter().map(Durable::to_message).collect();
-        // An entry cannot be split, so a fixed timeout would stop replication over a slow link.
-        let mebibytes = entries.iter().map(prost::Message::encoded_len).sum::<usize>() >> 20;
-        let limit = option.hard_ttl().max(append_timeout * mebibytes.max(1) as u32);
+        let limit = self.network.timeouts.append(&rpc);
         let request = within(
             limit,
             message::AppendRequest {
@@ -180,7 +164,7 @@ impl RaftNetworkV2<TypeConfig> for PeerClient {
                 target: self.target,
                 vote: Some(rpc.vote.to_message()),
                 prev_log_id: rpc.prev_log_id.as_ref().map(Durable::to_message),
-                entries,
+                entries: rpc.entries.iter().map(Durable::to_message).collect(),
                 leader_commit: rpc.leader_commit.as_ref().map(Durable::to_message),
                 wall_ms: self.network.records.wall_ms(),
                 cluster_ms: self.network.records.cluster_ms(),
@@ -189,7 +173,10 @@ impl RaftNetworkV2<TypeConfig> for PeerClient {
         let sent = Instant::now();
         let reply = self.within(RPCTypes::AppendEntries, limit, client.append(request)).await?;
         self.network.records.heard(self.target, reply.wall_ms, sent.elapsed() / 2, Some(reply.free_bytes));
-        let response = append_response(reply, rpc.prev_log_id.is_some())?;
+        if self.lane == Lane::Urgent {
+            self.network.round_trips.record(self.target, sent.elapsed(), Instant::now());
+        }
+        let response = append_response(reply, &rpc)?;
         self.check_response(&rpc, &response).map_err(|forgot| Unreachable::new(&forgot))?;
         Ok(response)
     }
@@ -197,23 +184,23 @@ impl RaftNetworkV2<TypeConfig> for PeerClient {
     async fn vote(
         &mut self,
         rpc: VoteRequest<TypeConfig>,
-        option: RPCOption,
+        _option: RPCOption,
     ) -> Result<VoteResponse<TypeConfig>, RPCError<TypeConfig>> {
-        self.request_vote(Ballot::Vote, rpc, &option).await
+        self.request_vote(Ballot::Vote, rpc).await
     }
 
     async fn pre_vote(
         &mut self,
         rpc: VoteRequest<TypeConfig>,
-        option: RPCOption,
+        _option: RPCOption,
     ) -> Result<VoteResponse<TypeConfig>, RPCError<TypeConfig>> {
-        self.request_vote(Ballot::PreVote, rpc, &option).await
+        self.request_vote(Ballot::PreVote, rpc).await
     }
 
     async fn full_snapshot(
         &mut self,
         vote: Vote,
-        snapshot: Snapshot<Leader, u64, openraft::BasicNode, StateImage>,
+        snapshot: Snapshot,
         cancel: impl Future<Output = ReplicationClosed> + Send + 'static,
         option: RPCOption,
     ) -> Result<SnapshotResponse<TypeConfig>, StreamingError<TypeConfig>> {
@@ -248,11 +235,11 @@ impl RaftNetworkV2<TypeConfig> for PeerClient {
     async fn transfer_leader(
         &mut self,
         rpc: TransferLeaderRequest<TypeConfig>,
-        option: RPCOption,
+        _option: RPCOption,
     ) -> Result<TransferLeaderResponse<TypeConfig>, RPCError<TypeConfig>> {
         use message::transfer_leader_reply::Refusal;
         let mut client = self.client(Lane::Urgent)?;
-        let limit = option.hard_ttl();
+        let limit = self.network.timeouts.message;
         let request = within(
             limit,
             message::TransferLeaderRequest {
@@ -278,23 +265,20 @@ impl RaftNetworkV2<TypeConfig> for PeerClient {
     }
 }
 
-/// Converts an AppendEntries response to openraft's type. A conflict response is valid only if the request had a previous log ID, as
-/// indicated by `follows`.
+/// Converts an AppendEntries response to openraft's type. A conflict response is valid only if the request had a previous log ID.
 fn append_response(
     reply: message::AppendReply,
-    follows: bool,
-) -> Result<AppendEntriesResponse<TypeConfig>, RPCError<TypeConfig>> {
+    request: &AppendEntriesRequest<TypeConfig>,
+) -> Result<AppendResult<TypeConfig>, RPCError<TypeConfig>> {
     use message::append_reply::Kind;
-    Ok(match reply.kind {
-        Some(Kind::Success(_)) => AppendEntriesResponse::Success,
-        Some(Kind::Conflict(_)) if follows => AppendEntriesResponse::Conflict,
-        Some(Kind::HigherVote(vote)) => {
-            AppendEntriesResponse::HigherVote(Vote::from_message(vote).map_err(invalid_response)?)
+    Ok(match (reply.kind, request.prev_log_id) {
+        (Some(Kind::Success(_)), _) => Ok(request.entries.last().map(|entry| entry.log_id).or(request.prev_log_id)),
+        (Some(Kind::Conflict(_)), Some(log_id)) => Err(AppendError::Conflict { log_id, hint: None }),
+        (Some(Kind::HigherVote(vote)), _) => {
+            Err(AppendError::HigherVote(Vote::from_message(vote).map_err(invalid_response)?))
         }
-        Some(Kind::PartialSuccess(last)) => {
-            AppendEntriesResponse::PartialSuccess(Some(LogId::from_message(last).map_err(invalid_response)?))
-        }
-        Some(Kind::Conflict(_)) | None => {
+        (Some(Kind::PartialSuccess(last)), _) => Ok(Some(LogId::from_message(last).map_err(invalid_response)?)),
+        (Some(Kind::Conflict(_)), None) | (None, _) => {
             let problem = "another control node sent an invalid response to a replication (Raft append) request";
             return Err(NetworkError::from_string(problem).into());
         }

@@ -7,11 +7,11 @@ mod ack_tracker;
 mod client;
 mod image;
 mod records;
+mod round_trips;
 
 use std::{
     collections::{BTreeMap, BTreeSet, HashMap},
     sync::{Arc, Mutex, MutexGuard, PoisonError},
-    time::Duration,
 };
 
 use openraft::{BasicNode, RaftNetworkFactory};
@@ -19,12 +19,13 @@ use sluice_identity::{Channel, Dialer, IdentityError, NodeRole, Purpose};
 use sluice_rpc::raft::raft_client::RaftClient;
 use tokio::sync::watch;
 
-use self::ack_tracker::AckTracker;
+pub use self::round_trips::SlowLink;
+use self::{ack_tracker::AckTracker, round_trips::RoundTrips};
 pub(crate) use self::{
     client::PeerClient,
     records::{PeerRecord, PeerRecords, free_bytes},
 };
-use crate::types::TypeConfig;
+use crate::{RaftSettings, timeouts::RpcTimeouts, types::TypeConfig};
 
 /// The maximum gRPC message size between control nodes. It fits a 2 MiB batch plus one entry or row of just over 9 MiB.
 pub(crate) const MESSAGE_BYTES: usize = 16 << 20;
@@ -56,8 +57,8 @@ impl Lane {
 pub(crate) struct Network {
     pub(crate) raft_id: u64,
     pub(crate) cluster_id: String,
-    /// How long a follower may take to write entries: its disk may be slow to sync.
-    pub(crate) append_timeout: Duration,
+    pub(crate) timeouts: RpcTimeouts,
+    pub(crate) round_trips: RoundTrips,
     pub(crate) records: PeerRecords,
     acknowledged: AckTracker,
     dialer: Dialer,
@@ -71,21 +72,15 @@ pub(crate) struct Network {
 
 impl Network {
     /// Creates the shared network state. Outgoing RPCs and their connections run on `runtime`.
-    pub(crate) fn new(
-        raft_id: u64,
-        cluster_id: String,
-        append_timeout: Duration,
-        records: PeerRecords,
-        dialer: Dialer,
-        runtime: tokio::runtime::Handle,
-    ) -> Self {
+    pub(crate) fn new(settings: &RaftSettings, dialer: Dialer, runtime: tokio::runtime::Handle) -> Self {
         let channels = Mutex::default();
         let addresses = Mutex::default();
         Self {
-            raft_id,
-            cluster_id,
-            append_timeout,
-            records,
+            raft_id: settings.raft_id,
+            cluster_id: settings.cluster_id.clone(),
+            timeouts: RpcTimeouts::new(settings),
+            round_trips: RoundTrips::new(settings.round_trip_max()),
+            records: PeerRecords::new(settings.data_dir.clone(), settings.clock_skew_ms),
             acknowledged: AckTracker::default(),
             dialer,
             runtime,
@@ -115,7 +110,9 @@ impl Network {
             return Ok(channel.clone());
         }
         let _within = self.runtime.enter();
-        let channel = self.dialer.channel(address, NodeRole::Control, lane.purpose())?;
+        // TCP and TLS take a round trip each, which together exceed the dialer's fixed timeout on a slow link.
+        let tls_delay = self.timeouts.message;
+        let channel = self.dialer.channel_with_tls_delay(address, NodeRole::Control, lane.purpose(), tls_delay)?;
         channels.insert((address.to_owned(), lane), channel.clone());
         Ok(channel)
     }

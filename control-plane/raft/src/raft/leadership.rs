@@ -131,8 +131,8 @@ pub(super) async fn follow(core: Core, sender: watch::Sender<Leadership>, electi
             let now = Leadership { term: metrics.vote.leader_id.term(), leader: metrics.current_leader, this };
             (now, metrics.membership_config.nodes().count())
         };
-        // openraft's timer fires five times per heartbeat. A leader uses it only for heartbeats, which need another member.
-        core.runtime_config().tick(!now.this || members > 1);
+        // The timer only triggers heartbeats, which need another member.
+        core.runtime_config().tick(members > 1);
         elections.increment(now.term.saturating_sub(std::mem::replace(&mut term, now.term)));
         let changed = sender.send_if_modified(|before| std::mem::replace(before, now) != now);
         if changed {

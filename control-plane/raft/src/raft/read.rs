@@ -63,7 +63,7 @@ impl Raft {
         let question = ReadIndexRequest { cluster_id: network.cluster_id.clone(), target: leader };
         let mut request = Request::new(question);
         // Allow time for the leader to reach a quorum. After a timeout, the caller looks up the leader again.
-        request.set_timeout(self.inner.settings.election_max * 2);
+        request.set_timeout(network.timeouts.message);
         let index = match client.read_index(request).await {
             Ok(reply) => reply.into_inner().read_log_id.map(|id| id.index),
             Err(_) => None,

@@ -4,7 +4,6 @@
 
 use std::{sync::Arc, time::Duration};
 
-use openraft::storage::Snapshot;
 use sluice_proto::raft::{SnapshotBegin, SnapshotChunk, SnapshotMeta as MetaMessage, snapshot_chunk::Kind};
 use tonic::{Status, Streaming};
 
@@ -14,13 +13,12 @@ use crate::{
     machine::StateImage,
     state_manager::StateManager,
     store::image::ImageWriter,
-    types::{SnapshotMeta, TypeConfig},
+    types::{Snapshot, SnapshotMeta},
 };
 
 /// The maximum wait for the next snapshot chunk.
 const CHUNK_TIMEOUT: Duration = Duration::from_secs(30);
 
-type Leader = openraft::alias::CommittedLeaderIdOf<TypeConfig>;
 type Chunks = Streaming<SnapshotChunk>;
 
 /// Receives the first chunk, which contains the snapshot's metadata.
@@ -38,7 +36,7 @@ pub(super) async fn state(
     chunks: &mut Chunks,
     meta: Option<MetaMessage>,
     states: Arc<StateManager>,
-) -> Result<Snapshot<Leader, u64, openraft::BasicNode, StateImage>, Status> {
+) -> Result<Snapshot, Status> {
     let meta = meta.ok_or(MessageError::Missing { what: "a snapshot", field: "its metadata" });
     let meta = meta.and_then(SnapshotMeta::from_message).map_err(malformed)?;
     let mut image = blocking(move || states.receive().map_err(|failure| failure.to_string())).await?;
@@ -58,12 +56,7 @@ pub(super) async fn state(
     }
 }
 
-async fn finish(
-    image: ImageWriter,
-    meta: SnapshotMeta,
-    rows: u64,
-    hash: Vec<u8>,
-) -> Result<Snapshot<Leader, u64, openraft::BasicNode, StateImage>, Status> {
+async fn finish(image: ImageWriter, meta: SnapshotMeta, rows: u64, hash: Vec<u8>) -> Result<Snapshot, Status> {
     let (store, meta) = blocking(move || {
         let store = image.finish(&meta, (rows, &hash)).map_err(|error| error.to_string())?;
         Ok((store, meta))

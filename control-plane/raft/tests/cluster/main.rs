@@ -3,7 +3,9 @@
 #![expect(clippy::unwrap_used, reason = "a test fails where it unwraps")]
 
 mod harness;
+mod lost_state;
 mod members;
+mod step_down;
 
 use std::{
     sync::{

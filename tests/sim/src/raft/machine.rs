@@ -11,14 +11,14 @@ use futures_util::{Stream, StreamExt};
 use openraft::{
     EntryPayload, OptionalSend, RaftSnapshotBuilder,
     entry::RaftEntry,
-    storage::{ApplyResponder, EntryResponder, RaftStateMachine, Snapshot},
+    storage::{ApplyResponder, EntryResponder, RaftStateMachine},
 };
 use prost::Message;
 use sluice_proto::raft::{Command, command};
 use sluice_state::{Draft, MemoryTables, View, Writes, apply};
 use tokio::{sync::watch, time::sleep};
 
-use super::types::{Entry, Leader, LogId, Reply, SnapshotMeta, StoredMembership, TypeConfig};
+use super::types::{CommandReply, Entry, LogId, Snapshot, SnapshotMeta, StoredMembership, TypeConfig};
 use crate::{circumstances::Sabotage, disk::Pace, event::Event, fingerprint, life::Life, world::World};
 
 /// The upper limit of the random number of entries applied per batch.
@@ -147,7 +147,7 @@ impl Machine {
         for (entry, responder) in batch.drain(..) {
             let reply = match &entry.payload {
                 EntryPayload::Normal(command) => self.apply_command(&mut draft, &entry, &command.0),
-                EntryPayload::Blank | EntryPayload::Membership(_) => Reply::default(),
+                EntryPayload::Blank | EntryPayload::Membership(_) => CommandReply::default(),
             };
             if let Some(new) = entry.get_membership() {
                 membership = Some(StoredMembership::new(Some(entry.log_id), new));
@@ -171,7 +171,7 @@ impl Machine {
         Ok(())
     }
 
-    fn apply_command(&mut self, draft: &mut Draft<'_, MemoryTables>, entry: &Entry, bytes: &Bytes) -> Reply {
+    fn apply_command(&mut self, draft: &mut Draft<'_, MemoryTables>, entry: &Entry, bytes: &Bytes) -> CommandReply {
         let index = entry.log_id.index;
         let mut command = Command::decode(bytes.clone()).unwrap_or_default();
         if self.world.circumstances().sabotage == Sabotage::AppliesDifferently
@@ -193,7 +193,7 @@ impl Machine {
             number: self.number,
             digest: View(&*draft).digest().to_bytes(),
         });
-        Reply { outcome: applied.outcome }
+        CommandReply { outcome: applied.outcome, number: applied.changes.after }
     }
 }
 
@@ -252,7 +252,7 @@ impl RaftStateMachine<TypeConfig> for Machine {
         Ok(())
     }
 
-    async fn get_current_snapshot(&mut self) -> io::Result<Option<Snapshot<Leader, u64, openraft::BasicNode, Image>>> {
+    async fn get_current_snapshot(&mut self) -> io::Result<Option<Snapshot>> {
         Ok(self.kept()?.checkpoint.clone().map(snapshot_of))
     }
 }
@@ -267,7 +267,7 @@ pub(crate) struct Builder {
 impl RaftSnapshotBuilder<TypeConfig> for Builder {
     type SnapshotData = Image;
 
-    async fn build_snapshot(&mut self) -> io::Result<Snapshot<Leader, u64, openraft::BasicNode, Image>> {
+    async fn build_snapshot(&mut self) -> io::Result<Snapshot> {
         let (image, batches, installed) = {
             let kept = self.disk.kept();
             (kept.current.clone(), kept.since.len(), kept.installed)
@@ -287,7 +287,7 @@ impl RaftSnapshotBuilder<TypeConfig> for Builder {
     }
 }
 
-fn snapshot_of(image: Image) -> Snapshot<Leader, u64, openraft::BasicNode, Image> {
+fn snapshot_of(image: Image) -> Snapshot {
     let meta = SnapshotMeta { last_log_id: image.applied, last_membership: image.membership.clone() };
     Snapshot { meta, snapshot: image }
 }

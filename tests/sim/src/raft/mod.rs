@@ -1,7 +1,7 @@
 //! Runs openraft on a simulated disk and network.
 //!
-//! openraft, its settings and the state machine's `apply` are the production ones. Log durability, checkpoints, peer RPCs, leader tracking,
-//! linearizable reads and learner promotion are models of `sluice-raft`.
+//! openraft, its types and settings, the RPC timeouts, the leader's step-down and the state machine's `apply` are the production ones. Log
+//! durability, checkpoints, the transport, leader tracking, linearizable reads and learner promotion are models of `sluice-raft`.
 
 pub(crate) mod log;
 pub(crate) mod machine;

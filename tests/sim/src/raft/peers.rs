@@ -7,25 +7,22 @@ use openraft::{
     errors::{NetworkError, RPCError, ReplicationClosed, StreamingError, Timeout, Unreachable},
     network::{RPCOption, RPCTypes, RaftNetworkV2},
     raft::{
-        AppendEntriesRequest, AppendEntriesResponse, SnapshotResponse, TransferLeaderRequest, TransferLeaderResponse,
+        AppendEntriesRequest, AppendResult, SnapshotResponse, TransferLeaderRequest, TransferLeaderResponse,
         VoteRequest, VoteResponse,
     },
-    storage::Snapshot,
 };
+use sluice_raft::simulation::RpcTimeouts;
 use tokio::time::{sleep, timeout};
 
 use super::{
     machine::Image,
-    types::{Leader, TypeConfig, Vote},
+    types::{Snapshot, TypeConfig, Vote},
 };
 use crate::{
     control::{self, Running},
     network::{End, NoAnswer},
     world::World,
 };
-
-/// The timeout for appending entries on a follower. As in `sluice-raft`, it equals the minimum election timeout.
-const APPEND_PATIENCE: Duration = control::ELECTION_MIN;
 
 /// Creates openraft's RPC clients for the simulated network.
 #[derive(Clone)]
@@ -39,13 +36,14 @@ pub(crate) struct Peers {
 pub(crate) struct Peer {
     peers: Peers,
     target: u64,
+    timeouts: RpcTimeouts,
 }
 
 impl RaftNetworkFactory<TypeConfig> for Peers {
     type Network = Peer;
 
     async fn new_client(&mut self, target: u64, _node: &BasicNode) -> Peer {
-        Peer { peers: self.clone(), target }
+        Peer { peers: self.clone(), target, timeouts: RpcTimeouts::new(&control::raft_settings()) }
     }
 }
 
@@ -82,10 +80,9 @@ impl RaftNetworkV2<TypeConfig> for Peer {
     async fn append_entries(
         &mut self,
         rpc: AppendEntriesRequest<TypeConfig>,
-        option: RPCOption,
-    ) -> Result<AppendEntriesResponse<TypeConfig>, RPCError<TypeConfig>> {
-        let patience = if rpc.entries.is_empty() { Duration::ZERO } else { APPEND_PATIENCE };
-        let limit = option.hard_ttl().max(patience);
+        _option: RPCOption,
+    ) -> Result<AppendResult<TypeConfig>, RPCError<TypeConfig>> {
+        let limit = self.timeouts.append(&rpc);
         let serve = move |running: Running| async move { running.core.append_entries(rpc).await.ok() };
         self.ask(RPCTypes::AppendEntries, limit, serve).await
     }
@@ -93,25 +90,25 @@ impl RaftNetworkV2<TypeConfig> for Peer {
     async fn vote(
         &mut self,
         rpc: VoteRequest<TypeConfig>,
-        option: RPCOption,
+        _option: RPCOption,
     ) -> Result<VoteResponse<TypeConfig>, RPCError<TypeConfig>> {
-        self.ask(RPCTypes::Vote, option.hard_ttl(), move |running| async move { running.core.vote(rpc).await.ok() })
+        self.ask(RPCTypes::Vote, self.timeouts.message, move |running| async move { running.core.vote(rpc).await.ok() })
             .await
     }
 
     async fn pre_vote(
         &mut self,
         rpc: VoteRequest<TypeConfig>,
-        option: RPCOption,
+        _option: RPCOption,
     ) -> Result<VoteResponse<TypeConfig>, RPCError<TypeConfig>> {
-        let limit = option.hard_ttl();
+        let limit = self.timeouts.message;
         self.ask(RPCTypes::Vote, limit, move |running| async move { running.core.pre_vote(rpc).await.ok() }).await
     }
 
     async fn full_snapshot(
         &mut self,
         vote: Vote,
-        snapshot: Snapshot<Leader, u64, BasicNode, Image>,
+        snapshot: Snapshot,
         cancel: impl Future<Output = ReplicationClosed> + Send + 'static,
         option: RPCOption,
     ) -> Result<SnapshotResponse<TypeConfig>, StreamingError<TypeConfig>> {
@@ -137,9 +134,9 @@ impl RaftNetworkV2<TypeConfig> for Peer {
     async fn transfer_leader(
         &mut self,
         rpc: TransferLeaderRequest<TypeConfig>,
-        option: RPCOption,
+        _option: RPCOption,
     ) -> Result<TransferLeaderResponse<TypeConfig>, RPCError<TypeConfig>> {
-        let limit = option.hard_ttl();
+        let limit = self.timeouts.message;
         let serve = move |running: Running| async move { running.core.handle_transfer_leader(rpc).await.ok() };
         self.ask(RPCTypes::TransferLeader, limit, serve).await
     }

@@ -3,6 +3,7 @@
 use std::time::Duration;
 
 use openraft::ReadPolicy;
+use sluice_raft::simulation::RpcTimeouts;
 use tokio::time::{Instant, sleep, timeout, timeout_at};
 
 use crate::{
@@ -40,5 +41,5 @@ async fn own_index(running: &Member) -> Option<u64> {
 
 async fn index_of(world: &World, running: &Member, leader: u64) -> Option<u64> {
     let asked = world.call(&running.end(), leader, |leader| async move { own_index(&leader).await });
-    timeout(control::ELECTION_MAX * 2, asked).await.ok()?.ok()?
+    timeout(RpcTimeouts::new(&control::raft_settings()).message, asked).await.ok()?.ok()?
 }

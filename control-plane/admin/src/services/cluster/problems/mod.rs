@@ -14,6 +14,7 @@ mod log_groups;
 mod management_grants;
 mod nodes;
 mod shares;
+mod slow_links;
 mod stages;
 mod team_limits;
 mod waf;
@@ -69,6 +70,7 @@ fn detect<R: Replica>(admin: &Admin<R>, view: &View<R::Tables>) -> Vec<Diagnosti
     problems.extend(team_limits::detect(view));
     problems.extend(shares::detect(view));
     problems.extend(nodes::detect(admin, view));
+    problems.extend(slow_links::detect(admin, view));
     problems.extend(admin.outside.problems());
     problems
 }

@@ -1,0 +1,20 @@
+//! Detects control nodes whose round trip from the leader is too long for the election timeouts.
+
+use sluice_model::Diagnostic;
+use sluice_state::View;
+
+use crate::{node::replica::Replica, services::admin::Admin};
+
+pub(super) fn detect<R: Replica>(admin: &Admin<R>, view: &View<R::Tables>) -> Vec<Diagnostic> {
+    let members = admin.members(view);
+    let problems = admin.replica.slow_links().into_iter().filter_map(|link| {
+        let member = members.iter().find(|member| member.raft_id == link.raft_id)?;
+        let message = format!(
+            "a round trip from the leader to this node takes {} ms, but the election timeouts allow {} ms",
+            link.round_trip.as_millis(),
+            link.limit.as_millis()
+        );
+        Some(Diagnostic::warning("slow-link", format!("control node {}", member.node_id), message).hint(link.remedy()))
+    });
+    problems.collect()
+}
