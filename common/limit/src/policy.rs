@@ -62,12 +62,6 @@ impl ClusterLimit {
     pub(crate) fn equal_share(&self) -> Lease {
         Lease { rate: self.share(), cap: (self.burst / f64::from(self.nodes)).max(1.0) }
     }
-
-    /// Returns the tokens that the leader reserves for an unresponsive node: half its share of the burst, because most such nodes have
-    /// crashed.
-    pub(crate) fn fallback_reserve(&self) -> f64 {
-        (self.burst / f64::from(self.nodes) / 2.0).floor()
-    }
 }
 
 /// Whether a request waits for the leader when its node has no token.

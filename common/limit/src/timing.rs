@@ -13,14 +13,14 @@ pub const SHARE_EVERY: f64 = REPORT_EVERY / 4.0;
 /// With 0.5 s less, a ten-second outage would throttle another 0.5 % of unevenly balanced traffic. With more, a dead node's lease would
 /// stay unused for longer.
 pub const LEASE: f64 = 5.5;
-/// The seconds for which the leader still reserves an unresponsive node's share of a limit after its lease expires.
+/// The seconds after a lease time for which the leader leaves a silent node's stream open, because a new stream is expensive.
 pub const GRACE: f64 = 29.5;
 /// The seconds without a message after which a data node of release 0.1.0 considers the leader lost. The node then uses an equal share of
 /// each unleased limit.
 pub const SILENCE: f64 = 5.0 * REPORT_EVERY;
 /// The seconds without a message after which the leader considers a data node unresponsive, and stops changing its leases.
 pub const SILENCE_SEEN: f64 = 3.0 * REPORT_EVERY;
-/// The seconds that a new leader waits for the data nodes' reports before it grants tokens of low-rate limits. This is enough for nodes to
+/// The seconds that a new leader waits for the data nodes' reports before it grants tokens. This is enough for nodes to
 /// find the leader even if one control node is down.
 pub const FOUND: f64 = 1.5;
 /// The most seconds that a leader may operate after losing its quorum. The leader also waits this long before it treats an unresponsive
@@ -44,6 +44,8 @@ pub const IDLE: f64 = 10.0;
 /// The most seconds for which a node skips heartbeats and routine reports, which leaves one every 0.5 s.
 /// With [`SILENCE_SEEN`], it is below [`DEPOSED`].
 pub const HEARTBEAT_PAUSE_MAX: f64 = 4.5 * REPORT_EVERY;
+/// The seconds for which a node without leases skips heartbeats, which leaves one a second.
+pub const UNLEASED_PAUSE: f64 = 9.5 * REPORT_EVERY;
 /// The heartbeats per second that the leader aims to receive from an idle fleet.
 const IDLE_HEARTBEAT_RATE: f64 = 1_000.0;
 

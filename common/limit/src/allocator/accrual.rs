@@ -31,14 +31,14 @@ impl AccrualClock {
         self.unit_pending = (self.unit_pending + elapsed) * retained;
     }
 
-    /// Applies the steps after the reading `since` to an allocation for which `rate` was reserved throughout.
-    pub(super) fn charge(&self, since: &Self, rate: f64, allocation: &mut Allocation) {
+    /// Applies the steps after the reading `since` to an allocation whose lease has not changed since.
+    pub(super) fn charge(&self, since: &Self, allocation: &mut Allocation) {
         let elapsed = (self.now - since.now).max(0.0);
-        let surplus = allocation.pending().map_or(0.0, |pending| {
-            let retained = (self.log_retained - since.log_retained).exp();
-            let remaining = pending * retained + rate * (self.unit_pending - since.unit_pending * retained);
-            1.0 - (remaining / (pending + rate * elapsed).max(f64::MIN_POSITIVE)).clamp(0.0, 1.0)
-        });
-        allocation.accrue(self.now, rate, elapsed, surplus);
+        let rate = allocation.lease().rate;
+        let pending = allocation.pending();
+        let retained = (self.log_retained - since.log_retained).exp();
+        let remaining = pending * retained + rate * (self.unit_pending - since.unit_pending * retained);
+        let surplus = 1.0 - (remaining / (pending + rate * elapsed).max(f64::MIN_POSITIVE)).clamp(0.0, 1.0);
+        allocation.accrue(self.now, elapsed, surplus);
     }
 }

@@ -3,13 +3,10 @@
 //! There is one record per node and active bucket. It takes 32 bytes, plus a heap allocation if the node has a lease.
 
 use crate::{
-    allocator::{
-        lease_account::LeaseAccount,
-        sessions::{Node, Sessions},
-    },
+    allocator::{lease_account::LeaseAccount, sessions::Node},
     compact_float::CompactFloat,
     message::{Lease, Report, TokenRequest},
-    policy::{ClusterLimit, LEASE_RATE_MIN},
+    policy::LEASE_RATE_MIN,
     timing::ASK,
 };
 
@@ -43,7 +40,7 @@ pub(crate) struct GrantAccount {
     spent_unacknowledged: CompactFloat,
     /// When the leader last sent the node tokens, in milliseconds. Wraps every 65 seconds.
     granted_ms: u16,
-    /// An upper bound on the tokens that a node without a lease has added to its own bucket, for example while cut off from the leader.
+    /// The node's last [`Report::dripped`], while it has no lease account.
     refilled: f32,
     demand: CompactFloat,
     spent: CompactFloat,
@@ -54,8 +51,12 @@ pub(crate) struct GrantAccount {
 pub(crate) struct Adjustment {
     /// Tokens that were reserved for the node's lease but not used. They return to the bucket.
     pub(crate) unused: f64,
-    /// Tokens that the node refilled beyond its lease, for example because its clock runs fast.
+    /// Unused tokens that do not return, because a single bucket would have overflowed.
+    pub(crate) expired: f64,
+    /// Tokens that the node refilled beyond its lease, in a fallback or because its clock runs fast.
     pub(crate) excess: f64,
+    /// The most seconds that the report covers.
+    pub(crate) period: f64,
     /// Whether this was the node's first report for the bucket.
     pub(crate) is_first: bool,
 }
@@ -120,7 +121,7 @@ impl Allocation {
         self.demand() > 0.0 || self.held() > 0.0
     }
 
-    fn has_lease(&self) -> bool {
+    pub(crate) fn has_lease(&self) -> bool {
         [self.lease(), self.next()] != [Lease::default(); 2]
     }
 
@@ -186,20 +187,32 @@ impl Allocation {
         account.number
     }
 
-    /// Reserves the tokens that the node may have added to its own bucket: `rate` times `elapsed` seconds.
+    /// Reserves the tokens that the node may have added to its own bucket in `elapsed` seconds.
     ///
     /// Unused reserved tokens normally return to the leader's bucket. `surplus` is the fraction that would no longer fit there.
-    pub(crate) fn accrue(&mut self, now: f64, rate: f64, elapsed: f64, surplus: f64) {
-        match self {
-            // A silent node may refill at its equal share without a lease.
-            Self::Unleased(tokens) => tokens.refilled += (rate * elapsed) as f32,
-            Self::Leased(both) => both.1.accrue(now, rate, elapsed, surplus),
+    pub(crate) fn accrue(&mut self, now: f64, elapsed: f64, surplus: f64) {
+        if let Self::Leased(both) = self {
+            both.1.accrue(now, elapsed, surplus);
         }
     }
 
-    /// Returns how many reserved tokens will go back to the leader's bucket if the node does not use them. `None` if no lease is tracked.
-    pub(crate) fn pending(&self) -> Option<f64> {
-        self.account().map(LeaseAccount::pending)
+    /// Returns how many reserved tokens will go back to the leader's bucket if the node does not use them.
+    pub(crate) fn pending(&self) -> f64 {
+        self.account().map_or(0.0, LeaseAccount::pending)
+    }
+
+    /// Takes back an absent node's lease, and returns the tokens that were reserved for it. If the node reports again, it is charged
+    /// for what it has used or still holds.
+    pub(crate) fn release(&mut self) -> f64 {
+        let Self::Leased(both) = self else { return 0.0 };
+        let (tokens, account) = &mut **both;
+        tokens.demand = CompactFloat::default();
+        account.release(std::mem::take(&mut tokens.held).into())
+    }
+
+    /// Returns whether the leader knows that the node has no lease.
+    pub(crate) fn is_unleased(&self) -> bool {
+        self.account().is_none_or(|account| account.lease.rate == 0.0 && !account.is_released)
     }
 
     /// Applies a node's usage report, and returns the tokens to refund or charge to the leader's bucket. `since` is when the node
@@ -216,17 +229,10 @@ impl Allocation {
         if is_first {
             account = account.adopt(report);
         }
-        let (unused, excess) = account.settle(now, report);
+        let adjustment = account.settle(now, report);
         account.acknowledge(report);
         self.store_account(account);
-        Adjustment { unused, excess, is_first }
-    }
-
-    /// Returns the tokens per second to reserve for the node. This is its leased rate, raised to an equal share of the limit if the node is
-    /// unreachable.
-    pub(crate) fn rate(&self, rule: &ClusterLimit, sessions: &Sessions) -> f64 {
-        let rate = self.lease().rate;
-        if sessions.is_isolated(self.node()) { rate.max(rule.share()) } else { rate }
+        Adjustment { is_first, ..adjustment }
     }
 
     /// Returns the most tokens that the node may hold, including grants in flight.
@@ -237,13 +243,6 @@ impl Allocation {
     /// Returns the tokens in transit to waiting requests. A single bucket would still contain them.
     pub(crate) fn in_flight(&self, now: f64) -> f64 {
         self.tokens().in_flight(now)
-    }
-
-    /// Returns the tokens that the leader must assume this node holds. For an unreachable node, that is at least half its share of the
-    /// burst.
-    pub(crate) fn reserved_tokens(&self, now: f64, rule: &ClusterLimit, sessions: &Sessions) -> f64 {
-        let most = self.tokens_max(now);
-        if sessions.is_isolated(self.node()) { most.max(rule.fallback_reserve()) } else { most }
     }
 
     pub(crate) fn is_empty(&self) -> bool {
@@ -260,7 +259,7 @@ impl GrantAccount {
             || !self.has_reported && granted_seen > self.granted
         {
             self.granted = granted_seen;
-            (self.held, self.refilled) = (0.0, 0.0);
+            self.held = 0.0;
         }
         let granted_ago_ms = millis(now).wrapping_sub(self.granted_ms);
         // Both are rounded to whole milliseconds.

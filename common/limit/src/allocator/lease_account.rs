@@ -3,19 +3,22 @@
 //! The leader charges the bucket for everything that the lease could refill, and refunds what the node reports as unused.
 
 use crate::{
+    allocator::allocation::Adjustment,
     message::{Lease, Report},
-    timing::REPORT_EVERY,
+    timing::{GRACE, LEASE, REPORT_EVERY},
 };
 
 /// An outstanding balance below this many tokens counts as settled.
 const SETTLED: f64 = 1e-6;
+/// An excess below this many tokens is a rounding error.
+pub(super) const EXCESS_MIN: f64 = 0.01;
 
 /// The leader's record of a node's lease and of the tokens reserved for it.
 #[derive(Debug, Clone, Copy, Default)]
 pub(crate) struct LeaseAccount {
     /// The sequence number of the newest lease.
     pub(crate) number: u32,
-    /// The total tokens that the node has added to its bucket under its leases, as of its last report.
+    /// The total tokens that the node has added to its bucket under leases and in fallbacks, as of its last report.
     pub(crate) dripped: f64,
     /// The largest lease that the node may be using until it acknowledges `next`.
     pub(crate) lease: Lease,
@@ -30,14 +33,18 @@ pub(crate) struct LeaseAccount {
     surplus: f64,
     /// When the node last reported.
     reported_at: f64,
+    /// A time before the node built its last report; `None` if that report was not recorded.
+    covered_until: Option<f64>,
+    /// Whether the leader has taken the lease back, although the node may still use it.
+    pub(crate) is_released: bool,
+    /// Whether the node has ever refilled beyond its lease.
+    has_exceeded: bool,
 }
 
 impl LeaseAccount {
-    /// Creates an account for a node that has no lease yet. `refilled` is the most tokens that the node added on its own while unreachable.
-    ///
-    /// Those tokens are never refunded, because the bucket might have overflowed in the meantime.
-    pub(crate) fn new(refilled: f64) -> Self {
-        Self { unsettled: refilled, surplus_before: refilled, ..Self::default() }
+    /// Creates an account for a node that has no lease yet. `dripped` is the total of its last report.
+    pub(crate) fn new(dripped: f64) -> Self {
+        Self { dripped, ..Self::default() }
     }
 
     /// Resets the account from a node's first report, adopting the lease that the node already holds.
@@ -54,12 +61,24 @@ impl LeaseAccount {
         Self { number: self.number + 1, lease, next, sent_at: now, ..self }
     }
 
-    /// Reserves `rate * elapsed` more tokens for the node. Then marks the fraction `surplus` of the refundable tokens as non-refundable.
-    pub(crate) fn accrue(&mut self, now: f64, rate: f64, elapsed: f64, surplus: f64) {
+    /// Ends the lease without the node's acknowledgement. Returns the refundable tokens, plus the `held` ones.
+    pub(crate) fn release(&mut self, held: f64) -> f64 {
+        let pending = self.pending().max(0.0);
+        self.unsettled -= pending;
+        // The node's next report then includes the held tokens as refill.
+        self.dripped -= held;
+        self.lease = Lease::default();
+        self.next = Lease::default();
+        self.is_released = true;
+        pending + held
+    }
+
+    /// Reserves the lease's refill of `elapsed` seconds. Then marks the fraction `surplus` of the refundable tokens as non-refundable.
+    pub(crate) fn accrue(&mut self, now: f64, elapsed: f64, surplus: f64) {
         if self.is_settled() {
             self.reported_at = now - elapsed;
         }
-        self.unsettled += rate * elapsed;
+        self.unsettled += self.lease.rate * elapsed;
         self.surplus += surplus * self.pending().max(0.0);
     }
 
@@ -68,8 +87,8 @@ impl LeaseAccount {
         self.unsettled - self.surplus_before - self.surplus
     }
 
-    /// Compares the tokens that the node reports taking with those reserved for it. Returns (tokens to refund, tokens taken in excess).
-    pub(crate) fn settle(&mut self, now: f64, report: &Report) -> (f64, f64) {
+    /// Compares the tokens that the node reports taking with those reserved for it.
+    pub(crate) fn settle(&mut self, now: f64, report: &Report) -> Adjustment {
         let dripped = report.dripped - std::mem::replace(&mut self.dripped, report.dripped);
         // The report may omit refill since the last message that the node received, unless the lease has ended.
         let has_ended = report.lease == Lease::default() && report.lease_seen >= self.number;
@@ -78,14 +97,18 @@ impl LeaseAccount {
         self.unsettled -= dripped + unused;
         let excess = (-self.unsettled).max(0.0);
         self.unsettled += excess;
-        ((unused - self.surplus_until(now, report.heard)).max(0.0), excess)
+        self.has_exceeded |= excess > EXCESS_MIN;
+        let expired = self.surplus_until(now, report.heard).min(unused);
+        // No session outlasts this silence. The limit also covers a `heard` from the previous leader's clock.
+        let earliest = now - LEASE - GRACE;
+        let start = self.covered_until.replace(report.heard.min(now)).map_or(earliest, |start| start.max(earliest));
+        Adjustment { unused: unused - expired, expired, excess, period: now - start, is_first: false }
     }
 
     /// Returns and clears the count of non-refundable tokens up to the time `heard`. Later ones are left for the node's next report.
     fn surplus_until(&mut self, now: f64, heard: f64) -> f64 {
         let since = (now - std::mem::replace(&mut self.reported_at, now)).max(f64::MIN_POSITIVE);
         let later = self.surplus * ((now - heard) / since).clamp(0.0, 1.0);
-        // A silent node's reservation can exceed its lease. The difference is settled now.
         let later = later.min(self.unsettled);
         let settled = self.surplus_before + std::mem::take(&mut self.surplus) - later;
         self.surplus_before = later;
@@ -98,6 +121,11 @@ impl LeaseAccount {
             // The fallback share stays reserved until the next report.
             self.lease = Lease { rate: report.lease.rate, cap: 0.0 };
             self.next = Lease::default();
+        } else if self.is_released {
+            self.lease = report.lease;
+            self.next = report.lease;
+            // A newer lease may still be on its way to the node.
+            self.is_released = report.lease_seen < self.number && report.heard <= self.sent_at;
         } else if report.lease_seen >= self.number {
             // A node that lost contact may have dropped its lease.
             self.next.rate = self.next.rate.min(report.lease.rate);
@@ -108,9 +136,9 @@ impl LeaseAccount {
         }
     }
 
-    /// Returns whether the account can be dropped: no lease was ever issued and no tokens are outstanding.
+    /// Returns whether the account can be dropped: no lease was ever issued or exceeded, and no tokens are outstanding.
     pub(crate) fn is_disposable(&self) -> bool {
-        self.number == 0 && self.is_settled()
+        self.number == 0 && !self.has_exceeded && self.is_settled()
     }
 
     /// Returns whether the lease has ended and all its tokens are accounted for.

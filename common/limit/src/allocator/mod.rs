@@ -1,6 +1,6 @@
 //! The leader's side of a rate limit: divides one cluster-wide bucket among the data nodes.
 //!
-//! A lease grows only into rate that is neither leased nor reserved for a silent node. The bucket refills only while the unallocated, held
+//! A lease grows only into rate that is not leased. The bucket refills only while the unallocated, held
 //! and in-flight tokens total less than the burst. `now` is the leader's monotonic clock in seconds.
 
 mod accrual;
@@ -8,6 +8,7 @@ mod allocation;
 mod backups;
 mod fair_share;
 mod lease_account;
+mod overflow;
 mod pooling;
 pub(crate) mod sessions;
 mod table;
@@ -17,10 +18,12 @@ use crate::{
     allocator::{
         allocation::Allocation,
         backups::BackupNodes,
+        lease_account::EXCESS_MIN,
+        overflow::Overflow,
         pooling::Pooling,
-        sessions::{Node, Sessions},
+        sessions::{Node, Sessions, waits_for_leases},
         table::AllocationTable,
-        totals::{Context, Totals},
+        totals::Totals,
     },
     message::{LeaderMessage, LeaderMessageKind, Lease, Report, TokenRequest},
     policy::{ClusterLimit, Isolation, LEASE_CAP_MIN, LEASE_RATE_MIN, SPLIT_CAP_MIN},
@@ -31,6 +34,10 @@ use crate::{
 const PLENTY: f64 = 0.25;
 /// The smallest relative change for which a lease is normally updated.
 const CHANGE_MIN: f64 = 0.1;
+/// The most that a bucket owes for fallbacks, in seconds of refill beyond one burst. It limits the throttling after an outage.
+const DEBT_MAX: f64 = 3.0;
+/// The leases of a bucket in debt shrink by the rate that would repay it in this many seconds.
+const REPAYMENT_TIME: f64 = 1.0;
 
 /// The leader's state for one cluster-wide bucket. It grants tokens and leases shares of the rate to data nodes.
 #[derive(Debug)]
@@ -41,6 +48,7 @@ pub struct TokenAllocator {
     isolation: Isolation,
     backups: BackupNodes,
     pooling: Pooling,
+    overflow: Overflow,
     allocations: AllocationTable,
 }
 
@@ -52,7 +60,7 @@ impl TokenAllocator {
 
     /// Creates the allocator for a bucket that is new to this leader.
     pub fn with_isolation(now: f64, rule: &ClusterLimit, sessions: &Sessions, isolation: Isolation) -> Self {
-        let recovered = sessions.recovered(rule);
+        let recovered = sessions.recovered(rule, isolation);
         let level = recovered.map_or(0.0, |recovered| match recovered.is_known(rule, isolation) {
             true => rule.burst,
             false => (rule.rate * (now - recovered.since)).min(rule.burst),
@@ -65,6 +73,7 @@ impl TokenAllocator {
             isolation,
             backups,
             pooling: Pooling::default(),
+            overflow: Overflow::new(rule.rate),
             allocations: AllocationTable::default(),
         }
     }
@@ -78,12 +87,11 @@ impl TokenAllocator {
         node: Node,
         ask: &TokenRequest,
     ) -> LeaderMessage {
-        let context = Context { now, rule, sessions };
-        self.accrue_for_message(context);
-        let at = self.allocations.find_or_insert(context, node);
-        self.allocations.update(context, at, |allocation| allocation.record_request(now, sessions.since(node), ask));
+        self.accrue_for_message(now, rule, sessions);
+        let at = self.allocations.find_or_insert(now, node);
+        self.allocations.update(now, at, |allocation| allocation.record_request(now, sessions.since(node), ask));
         if self.is_recovering {
-            let granted = self.allocations.update(context, at, |allocation| allocation.grant(now, 0.0, 0.0));
+            let granted = self.allocations.update(now, at, |allocation| allocation.grant(now, 0.0, 0.0));
             return self.message(
                 now,
                 rule,
@@ -95,7 +103,7 @@ impl TokenAllocator {
         let mut tokens = need.min(self.level.floor()).max(0.0);
         // The node must retry before the bucket overflows. The burst covers a report interval, so this exceeds `RECOVERING`.
         let wait = if tokens < need { REPORT_EVERY.min(rule.burst / rule.rate / 2.0) } else { 0.0 };
-        if self.allocations[at].lease().rate == 0.0 && sessions.is_attached(node) {
+        if self.allocations[at].is_unleased() && sessions.is_attached(node) {
             self.pooling.record_unleased_request(ask);
         }
         if tokens < need {
@@ -108,9 +116,8 @@ impl TokenAllocator {
             tokens += ask.want.floor().max(1.0).min((PLENTY * rule.burst / active).floor());
         }
         self.level -= tokens;
-        let next_in = if tokens < need { self.next_in(rule, sessions) } else { 0.0 };
-        let granted =
-            self.allocations.update(context, at, |allocation| allocation.grant(now, tokens, ask.waits.min(need)));
+        let next_in = if tokens < need { self.next_in(rule) } else { 0.0 };
+        let granted = self.allocations.update(now, at, |allocation| allocation.grant(now, tokens, ask.waits.min(need)));
         self.message(now, rule, LeaderMessageKind::Granted { tokens, wait, next_in, granted })
     }
 
@@ -123,22 +130,23 @@ impl TokenAllocator {
         node: Node,
         report: &Report,
     ) -> LeaderMessage {
-        let context = Context { now, rule, sessions };
-        self.accrue_for_message(context);
-        let at = self.allocations.find_or_insert(context, node);
+        self.accrue_for_message(now, rule, sessions);
+        let at = self.allocations.find_or_insert(now, node);
         let settled =
-            self.allocations.update(context, at, |allocation| allocation.settle(now, sessions.since(node), report));
+            self.allocations.update(now, at, |allocation| allocation.settle(now, sessions.since(node), report));
         if settled.is_first && self.is_recovering {
             let since_fence = report.rate_since_word * (now - sessions.fence()).max(0.0);
             self.level -= report.dripped_since_word.min(since_fence);
         }
-        self.level -= settled.excess;
         if self.allocations[at].is_empty() && !self.is_recovering {
-            self.allocations.remove(context, at);
+            self.allocations.remove(at);
         }
-        let back = report.back + settled.unused;
-        if back > 0.0 {
-            self.level += back.min(self.capacity(rule, sessions).max(0.0));
+        self.overflow.record(rule.rate, settled.expired);
+        self.charge(rule, settled.excess, settled.period);
+        self.refund(rule, report.back + settled.unused);
+        if !self.is_recovering && (settled.is_first || settled.excess > EXCESS_MIN) {
+            // The node may hold tokens that the bucket has replaced meanwhile.
+            self.level = self.level.min((rule.burst - self.sum().held).max(0.0));
         }
         self.message(now, rule, LeaderMessageKind::Heard)
     }
@@ -152,15 +160,15 @@ impl TokenAllocator {
         sessions: &Sessions,
         mut send: impl FnMut(Node, LeaderMessage),
     ) {
-        let context = Context { now, rule, sessions };
         self.allocations.flush();
-        self.accrue(context);
+        self.accrue(now, rule);
+        self.release_absent(rule, sessions);
         let has_recovered = self.recover(now, rule, sessions);
         self.allocations.retain(|allocation| !sessions.is_gone(now, allocation.node()));
         if has_recovered && self.allocations.iter().all(Allocation::needs_no_lease) {
             return;
         }
-        let sum = self.sum(rule, sessions);
+        let sum = self.sum();
         let shares = self.shares(rule, sessions, &sum);
         // If a node has under half its fair rate, ignore the change threshold, which could otherwise starve it forever.
         let is_short = shares
@@ -172,8 +180,8 @@ impl TokenAllocator {
         let is_narrow = |next: &Lease, allocation: &Allocation| is_scarce && allocation.next().cap < next.cap / 2.0;
         let is_any_narrow =
             shares.iter().zip(self.allocations.iter()).any(|(next, allocation)| is_narrow(next, allocation));
-        // Reservations for silent nodes can push the total above the rate.
-        let is_over = sum.rate > rule.rate + 1e-6;
+        // A debt, or a node that returns with a released lease, can leave more leased than is available.
+        let is_over = sum.rate > self.leasable_rate(rule) + 1e-6;
         let least = if is_short || is_over { 0.0 } else { CHANGE_MIN };
         let was_unleased = self.is_unleased();
         let (mut free, mut capacity) = (rule.rate - sum.rate, rule.burst - sum.held - self.level);
@@ -200,13 +208,13 @@ impl TokenAllocator {
             if !is_other_cap && (is_near || (rate - before).abs() <= least / 2.0 * before) {
                 continue;
             }
-            let (rate_before, held_before) =
-                (allocation.rate(rule, sessions), allocation.reserved_tokens(self.at, rule, sessions));
+            let rate_before = allocation.lease().rate;
+            let held_before = allocation.tokens_max(now);
             let lease = Lease { rate, cap };
-            let number = self.allocations.update(context, at, |allocation| allocation.issue_lease(now, lease));
+            let number = self.allocations.update(now, at, |allocation| allocation.issue_lease(now, lease));
             let allocation = &self.allocations[at];
-            free -= allocation.rate(rule, sessions) - rate_before;
-            capacity -= allocation.reserved_tokens(self.at, rule, sessions) - held_before;
+            free -= allocation.lease().rate - rate_before;
+            capacity -= allocation.tokens_max(now) - held_before;
             send(allocation.node(), self.message(now, rule, LeaderMessageKind::Leased { lease, number }));
         }
         if was_unleased && !self.is_unleased() {
@@ -226,8 +234,8 @@ impl TokenAllocator {
         let tokens = tokens.clamp(-rule.burst, rule.burst);
         if self.is_recovering {
             self.backups.restore(now, node, tokens);
-        } else if !rule.is_leasable() {
-            self.accrue_for_message(Context { now, rule, sessions });
+        } else if !waits_for_leases(rule, self.isolation) {
+            self.accrue_for_message(now, rule, sessions);
             self.level = self.level.min(tokens + rule.rate * (now - sessions.fence()));
         }
     }
@@ -239,14 +247,10 @@ impl TokenAllocator {
     }
 
     /// Returns where the bucket's tokens are: the count left at the leader, and the `(node, rate, tokens)` assigned to each data node.
-    pub fn holdings(&self, rule: &ClusterLimit, sessions: &Sessions) -> (f64, impl Iterator<Item = (Node, f64, f64)>) {
-        let held = self
-            .allocations
-            .iter()
-            .map(move |allocation| (allocation.node(), allocation.rate(rule, sessions), allocation.held()));
-        let is_unallocated = move |node: &Node| self.allocations.iter().all(|allocation| allocation.node() != *node);
-        let reserved = sessions.isolated_nodes().filter(is_unallocated).map(move |node| (node, rule.share(), 0.0));
-        (self.level, held.chain(reserved))
+    pub fn holdings(&self, _rule: &ClusterLimit, sessions: &Sessions) -> (f64, impl Iterator<Item = (Node, f64, f64)>) {
+        let held =
+            self.allocations.iter().map(|allocation| (allocation.node(), allocation.lease().rate, allocation.held()));
+        (self.level, held.filter(|(node, rate, tokens)| rate + tokens > 0.0 || !sessions.is_absent(*node)))
     }
 
     /// Returns whether the bucket is full and has no allocations, so that the allocator can be dropped.
@@ -254,7 +258,7 @@ impl TokenAllocator {
         self.allocations.is_empty() && !self.is_recovering && self.level > rule.burst - 1e-6
     }
 
-    /// Divides the rate among the data nodes by max-min fairness, and returns each node's lease. The rate reserved for unresponsive nodes
+    /// Divides the rate among the data nodes by max-min fairness, and returns each node's lease. The rate leased to unresponsive nodes
     /// is excluded.
     fn shares(&self, rule: &ClusterLimit, sessions: &Sessions, sum: &Totals) -> Vec<Lease> {
         if self.pooling.is_active() {
@@ -262,10 +266,14 @@ impl TokenAllocator {
         }
         let is_responsive = |allocation: &&Allocation| !sessions.is_silent(allocation.node());
         let responsive_rate: f64 =
-            self.allocations.iter().filter(is_responsive).map(|allocation| allocation.rate(rule, sessions)).sum();
-        let wanted = |allocation: &Allocation| if is_responsive(&allocation) { allocation.target_rate() } else { 0.0 };
+            self.allocations.iter().filter(is_responsive).map(|allocation| allocation.lease().rate).sum();
+        // The next leader would not wait for the lease of a node that it does not expect.
+        let may_lease =
+            |node| !sessions.is_silent(node) && (self.isolation == Isolation::Share || sessions.is_recorded(node));
+        let wanted =
+            |allocation: &Allocation| if may_lease(allocation.node()) { allocation.target_rate() } else { 0.0 };
         let mut rates: Vec<f64> = self.allocations.iter().map(wanted).collect();
-        fair_share::allocate(rule.rate - (sum.rate - responsive_rate), &mut rates);
+        fair_share::allocate(self.leasable_rate(rule) - (sum.rate - responsive_rate), &mut rates);
         let cap = |rate: f64| if rate < LEASE_RATE_MIN { 0.0 } else { 1.5 * rate * REPORT_EVERY + LEASE_CAP_MIN };
         let caps: f64 = rates.iter().map(|rate| cap(*rate)).sum();
         let scale = (rule.burst / caps.max(f64::MIN_POSITIVE)).min(1.0);
@@ -281,8 +289,8 @@ impl TokenAllocator {
         if !self.is_recovering {
             return true;
         }
-        let Some(recovered) = sessions.recovered(rule) else { return false };
-        let held = self.sum(rule, sessions).held;
+        let Some(recovered) = sessions.recovered(rule, self.isolation) else { return false };
+        let held = self.sum().held;
         self.level += rule.rate * (now - sessions.fence());
         let left = self.backups.tokens() + self.level;
         self.level = if recovered.is_known(rule, self.isolation) {
@@ -299,60 +307,88 @@ impl TokenAllocator {
         true
     }
 
+    /// Returns the rate that may be leased. The remainder repays the bucket's debt.
+    fn leasable_rate(&self, rule: &ClusterLimit) -> f64 {
+        let debt = if self.is_recovering { 0.0 } else { (-self.level).floor().max(0.0) };
+        rule.rate - debt / REPAYMENT_TIME
+    }
+
+    /// Takes back the leases of absent nodes. Under [`Isolation::Closed`] they stay reserved, because the node may only be cut off.
+    fn release_absent(&mut self, rule: &ClusterLimit, sessions: &Sessions) {
+        if self.isolation == Isolation::Closed {
+            return;
+        }
+        for at in 0..self.allocations.len() {
+            let allocation = &self.allocations[at];
+            if allocation.has_lease() && sessions.is_absent(allocation.node()) {
+                let tokens = self.allocations.update(self.at, at, Allocation::release);
+                self.refund(rule, tokens);
+            }
+        }
+    }
+
+    /// Deducts `tokens` that a node took without permission in the last `period` seconds.
+    fn charge(&mut self, rule: &ClusterLimit, tokens: f64, period: f64) {
+        if self.is_recovering || self.isolation == Isolation::Closed {
+            self.level -= tokens;
+        } else {
+            self.level -= self.overflow.cover(rule.rate, tokens, period);
+            self.level = self.level.max(-rule.burst - DEBT_MAX * rule.rate);
+        }
+    }
+
+    /// Puts unused tokens back, as far as they fit beside those that nodes hold.
+    fn refund(&mut self, rule: &ClusterLimit, tokens: f64) {
+        if tokens > 0.0 {
+            self.add(rule, tokens, self.sum().held);
+        }
+    }
+
+    fn add(&mut self, rule: &ClusterLimit, tokens: f64, held: f64) {
+        let added = tokens.min((rule.burst - held - self.level).max(0.0));
+        self.level += added;
+        self.overflow.record(rule.rate, tokens - added);
+    }
+
     /// Accrues without visiting every allocation of a bucket that many nodes use.
-    fn accrue_for_message(&mut self, context: Context<'_>) {
-        self.allocations.prepare(context, self.at);
-        self.accrue(context);
+    fn accrue_for_message(&mut self, now: f64, rule: &ClusterLimit, sessions: &Sessions) {
+        self.allocations.prepare(now, self.at);
+        self.accrue(now, rule);
+        // Among few nodes, an absent one may hold most of the bucket, which cannot wait for the next rebalancing.
+        if !self.allocations.is_large() {
+            self.release_absent(rule, sessions);
+        }
     }
 
     /// Refills the bucket up to `now`, and charges each node's lease for the elapsed time.
-    fn accrue(&mut self, context: Context<'_>) {
-        let Context { now, rule, sessions } = context;
+    fn accrue(&mut self, now: f64, rule: &ClusterLimit) {
         let elapsed = (now - std::mem::replace(&mut self.at, now)).max(0.0);
         self.pooling.advance(elapsed);
-        let sum = self.sum(rule, sessions);
+        self.overflow.advance(elapsed);
+        let sum = self.sum();
         let mut surplus = 0.0;
         if self.is_recovering {
             self.level -= sum.rate * elapsed;
         } else {
             // The burst may have been made smaller.
             self.level = self.level.min(rule.burst);
-            // A step can begin long before the nodes became isolated, for example if the leader has stalled.
-            let before_isolation = (sessions.isolated_since() - (now - elapsed)).clamp(0.0, elapsed);
-            let free = (rule.rate - sum.rate) * elapsed + sum.fallback_rate * before_isolation;
-            let capacity = rule.burst - sum.held - self.level;
-            self.level += match self.isolation {
-                // The bucket makes room for the tokens that silent nodes may accumulate.
-                Isolation::Closed => {
-                    let refill = free.min(capacity.max(0.0));
-                    refill - (refill - capacity).clamp(0.0, sessions.silent() * rule.fallback_reserve())
-                }
-                // Silent nodes may never use what is reserved for them. The reservation must neither take the other nodes'
-                // equal shares nor leave a debt that throttles clients after the outage.
-                Isolation::Share => (free + sum.stale_rate * elapsed).clamp(-self.level.max(0.0), capacity.max(0.0)),
-            };
+            self.add(rule, (rule.rate - sum.rate) * elapsed, sum.held);
             // Unused lease tokens are refunded late. Expire the fraction that would have overflowed a single bucket.
-            let pending = sum.pending + sum.pending_rate * elapsed;
+            let pending = sum.pending + sum.rate * elapsed;
             surplus =
                 ((self.level + sum.known + pending - rule.burst) / pending.max(f64::MIN_POSITIVE)).clamp(0.0, 1.0);
         }
-        self.allocations.accrue(context, &sum, elapsed, surplus);
+        self.allocations.accrue(now, &sum, elapsed, surplus);
     }
 
-    fn sum(&self, rule: &ClusterLimit, sessions: &Sessions) -> Totals {
-        self.allocations.totals(Context { now: self.at, rule, sessions })
+    fn sum(&self) -> Totals {
+        self.allocations.totals(self.at)
     }
 
     /// Returns the estimated seconds until the leader has an unallocated token.
-    fn next_in(&self, rule: &ClusterLimit, sessions: &Sessions) -> f64 {
-        // Leases follow demand, so their rate counts as available. Reservations for silent nodes do not.
-        let reserved = if rule.is_leasable() { 0.0 } else { self.sum(rule, sessions).rate };
-        (1.0 - self.level).max(0.0) / (rule.rate - reserved).max(rule.share())
-    }
-
-    /// Returns how many more tokens fit in the bucket, counting those that nodes hold.
-    fn capacity(&self, rule: &ClusterLimit, sessions: &Sessions) -> f64 {
-        rule.burst - self.sum(rule, sessions).held - self.level
+    fn next_in(&self, rule: &ClusterLimit) -> f64 {
+        // Leases follow demand, so their rate counts as available.
+        (1.0 - self.level).max(0.0) / rule.rate
     }
 
     fn is_unleased(&self) -> bool {

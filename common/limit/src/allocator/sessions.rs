@@ -1,12 +1,15 @@
 //! The leader's sessions with data nodes: tracks which nodes are responsive, and when recovery after an election ends.
 //!
-//! Recovery lasts until every node has reported its holdings or the previous leader's leases have expired. Each leader starts with new
+//! Recovery lasts until every node has reported its holdings or a timeout has passed. Each leader starts with new
 //! sessions, and a restarted node gets a new session. `now` is the leader's monotonic clock in seconds.
 
 use crate::{
     policy::{ClusterLimit, Isolation},
-    timing::{DEPOSED, FOUND, GRACE, HEARTBEAT_PAUSE_MAX, LEASE, SILENCE, SILENCE_SEEN},
+    timing::{DEPOSED, FOUND, GRACE, LEASE, SILENCE, SILENCE_SEEN, UNLEASED_PAUSE},
 };
+
+/// The seconds after a node's last message by which its leases and tokens must have expired.
+const EXPIRED_AFTER: f64 = LEASE + DEPOSED + SILENCE;
 
 /// Identifies a data node process by its index in the current leader's [`Sessions`].
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash)]
@@ -19,16 +22,10 @@ pub struct Sessions {
     sessions: Vec<Option<Session>>,
     elected: f64,
     fence: f64,
-    /// The result of collecting the data nodes' usage reports after an election; `None` until that ends. `recovered_unleased` is the result
-    /// for low-rate limits, whose timeout is shorter.
+    /// The result of collecting the data nodes' usage reports after an election; `None` until that ends. Only [`Isolation::Closed`]
+    /// waits for a missing node's leases to expire. Other limits use `recovered_early`.
     recovered: Option<Recovery>,
-    recovered_unleased: Option<Recovery>,
-    /// The number of nodes silent for over [`SILENCE_SEEN`] seconds. `isolated` counts those silent for over [`DEPOSED`].
-    silent: u16,
-    isolated: u16,
-    /// When the node that has been silent for longest sent its last message.
-    oldest_message: f64,
-    version: u64,
+    recovered_early: Option<Recovery>,
 }
 
 #[derive(Debug, Clone, Copy)]
@@ -40,13 +37,24 @@ struct Session {
     since: f64,
     is_attached: bool,
     is_silent: bool,
-    /// Whether the node has been silent for over [`DEPOSED`] seconds, the longest that a leader can operate without a quorum.
-    is_isolated: bool,
+    is_absent: bool,
+    has_stream: bool,
+    /// Whether the next leader would wait for this node's reports.
+    is_recorded: bool,
 }
 
 impl Session {
     fn new(now: f64, is_attached: bool) -> Option<Self> {
-        Some(Self { last_seen: now, pause: 0.0, since: now, is_attached, is_silent: false, is_isolated: false })
+        Some(Self {
+            last_seen: now,
+            pause: 0.0,
+            since: now,
+            is_attached,
+            is_silent: false,
+            is_absent: false,
+            has_stream: is_attached,
+            is_recorded: true,
+        })
     }
 }
 
@@ -65,8 +73,13 @@ impl Recovery {
     ///
     /// It cannot under [`Isolation::Closed`] if a missing node may have held a lease, because that node may have emptied the bucket.
     pub(crate) fn is_known(&self, rule: &ClusterLimit, isolation: Isolation) -> bool {
-        self.spent_scale == 1.0 || !rule.is_leasable() || isolation == Isolation::Share
+        self.spent_scale == 1.0 || !waits_for_leases(rule, isolation)
     }
+}
+
+/// Returns whether a new leader must wait until a missing node's lease on this limit has expired.
+pub(crate) fn waits_for_leases(rule: &ClusterLimit, isolation: Isolation) -> bool {
+    rule.is_leasable() && isolation == Isolation::Closed
 }
 
 impl Sessions {
@@ -76,17 +89,7 @@ impl Sessions {
     /// the latest time at which that leader could have issued tokens.
     pub fn elected(now: f64, fence: f64, expected: u16) -> Self {
         let sessions = vec![Session::new(now, false); usize::from(expected)];
-        Self {
-            sessions,
-            elected: now,
-            fence,
-            recovered: None,
-            recovered_unleased: None,
-            silent: 0,
-            isolated: 0,
-            oldest_message: now,
-            version: 0,
-        }
+        Self { sessions, elected: now, fence, recovered: None, recovered_early: None }
     }
 
     /// Opens a session for a node that holds nothing yet. Returns `None` if all session numbers have been used.
@@ -96,11 +99,26 @@ impl Sessions {
         Some(node)
     }
 
-    /// Ends a node's session. Its tokens are lost and its leases are released.
+    /// Ends a node's session. Its leases are released.
     pub fn ended(&mut self, node: Node) {
         if let Some(session) = self.sessions.get_mut(usize::from(node.0)) {
             *session = None;
-            self.version += 1;
+        }
+    }
+
+    /// Records that a node's stream has closed, which usually means that its process has died.
+    pub fn disconnected(&mut self, node: Node) {
+        if let Some(session) = self.get_mut(node) {
+            session.has_stream = false;
+            session.is_silent = true;
+            session.is_absent = true;
+        }
+    }
+
+    /// Sets whether the replicated state records a node as serving, so that the next leader would wait for its reports.
+    pub fn set_recorded(&mut self, node: Node, is_recorded: bool) {
+        if let Some(session) = self.get_mut(node) {
+            session.is_recorded = is_recorded;
         }
     }
 
@@ -120,8 +138,10 @@ impl Sessions {
     pub fn heard_with_pause(&mut self, now: f64, node: Node, pause: f64) {
         if let Some(session) = self.get_mut(node) {
             session.last_seen = now;
+            session.has_stream = true;
+            session.is_absent = false;
             // The comparison also rejects NaN.
-            session.pause = if pause > 0.0 { pause.min(HEARTBEAT_PAUSE_MAX) } else { 0.0 };
+            session.pause = if pause > 0.0 { pause.min(UNLEASED_PAUSE) } else { 0.0 };
         }
     }
 
@@ -135,37 +155,36 @@ impl Sessions {
     /// Updates which data nodes are unresponsive, and removes expired sessions. Also ends a new leader's wait for usage reports when
     /// possible. Call it before rebalancing leases.
     pub fn look(&mut self, now: f64) {
-        self.version += 1;
-        self.oldest_message = now;
         for session in &mut self.sessions {
-            session.take_if(|session| now - session.last_seen > LEASE + GRACE);
+            session.take_if(|session| {
+                let may_be_slow = session.has_stream && session.is_recorded;
+                now - session.last_seen > if may_be_slow { LEASE + GRACE } else { EXPIRED_AFTER }
+            });
             if let Some(session) = session {
-                session.is_silent = now - session.last_seen > SILENCE_SEEN + session.pause;
-                session.is_isolated = now - session.last_seen > DEPOSED;
-                self.oldest_message = self.oldest_message.min(session.last_seen);
+                let overdue = now - session.last_seen - session.pause;
+                session.is_absent |= overdue > DEPOSED;
+                session.is_silent = session.is_absent || overdue > SILENCE_SEEN;
             }
         }
         let count = |predicate: fn(&Session) -> bool| {
             self.sessions.iter().flatten().filter(|session| predicate(session)).count()
         };
         let (all, attached) = (count(|_| true), count(|session| session.is_attached));
-        let counted = |predicate| u16::try_from(count(predicate)).unwrap_or(u16::MAX);
-        (self.silent, self.isolated) = (counted(|session| session.is_silent), counted(|session| session.is_isolated));
         let recovered = Some(Recovery { spent_scale: all.max(1) as f64 / attached.max(1) as f64, since: now });
         let since = now - self.elected;
         if now >= self.fence && self.recovered.is_none() && (attached == all || since > LEASE) {
             self.recovered = recovered;
         }
-        if now >= self.fence && self.recovered_unleased.is_none() && (attached == all || since > FOUND) {
-            self.recovered_unleased = recovered;
+        if now >= self.fence && self.recovered_early.is_none() && (attached == all || since > FOUND) {
+            self.recovered_early = recovered;
         }
     }
 
-    /// Returns how many more seconds the leader reserves an unresponsive node's share of each limit. Returns `None` if the node is
+    /// Returns the most seconds for which the leader still reserves what an unresponsive node holds. Returns `None` if the node is
     /// responsive or has no session.
     pub fn kept_back_for(&self, now: f64, node: Node) -> Option<f64> {
         let session = self.get(node).filter(|session| session.is_silent)?;
-        Some((session.last_seen + LEASE + GRACE - now).max(0.0))
+        Some((session.last_seen + EXPIRED_AFTER - now).max(0.0))
     }
 
     /// Returns whether the node's session is open.
@@ -178,14 +197,16 @@ impl Sessions {
         u32::try_from(self.sessions.iter().flatten().count()).unwrap_or(u32::MAX)
     }
 
-    /// Returns the outcome of recovery for buckets with this limit, or `None` while the leader is still waiting for reports.
-    pub(crate) fn recovered(&self, rule: &ClusterLimit) -> Option<Recovery> {
-        if rule.is_leasable() { self.recovered } else { self.recovered_unleased }
+    /// Returns the number of nodes among which limits are divided: all but those that have had time to connect, and have no stream.
+    pub fn sharing_count(&self, now: f64) -> u32 {
+        let sharing =
+            self.sessions.iter().flatten().filter(|session| session.has_stream || now - session.last_seen <= FOUND);
+        u32::try_from(sharing.count()).unwrap_or(u32::MAX)
     }
 
-    /// Returns a number that changes whenever the set of silent nodes may have changed.
-    pub(crate) fn version(&self) -> u64 {
-        self.version
+    /// Returns the outcome of recovery for buckets with this limit, or `None` while the leader is still waiting for reports.
+    pub(crate) fn recovered(&self, rule: &ClusterLimit, isolation: Isolation) -> Option<Recovery> {
+        if waits_for_leases(rule, isolation) { self.recovered } else { self.recovered_early }
     }
 
     pub(crate) fn fence(&self) -> f64 {
@@ -194,7 +215,7 @@ impl Sessions {
 
     /// Returns whether a node's session has ended, or it has been silent for so long that its leases must have expired.
     pub(crate) fn is_gone(&self, now: f64, node: Node) -> bool {
-        self.get(node).is_none_or(|session| now - session.last_seen > LEASE + DEPOSED + SILENCE)
+        self.get(node).is_none_or(|session| now - session.last_seen > EXPIRED_AFTER)
     }
 
     /// Returns when the node's current stream opened.
@@ -221,34 +242,17 @@ impl Sessions {
         [responsive.next(), responsive.next()]
     }
 
-    /// Returns the number of data nodes that have sent no message for over [`SILENCE_SEEN`] seconds.
-    pub(crate) fn silent(&self) -> f64 {
-        f64::from(self.silent)
-    }
-
-    /// Returns the number of [isolated](Self::is_isolated) nodes.
-    pub(crate) fn isolated_count(&self) -> f64 {
-        f64::from(self.isolated)
-    }
-
-    pub(crate) fn isolated_nodes(&self) -> impl Iterator<Item = Node> {
-        (0..).map(Node).take(self.sessions.len()).filter(|node| self.is_isolated(*node))
-    }
-
-    /// Returns a time before which none of the isolated nodes was isolated.
-    pub(crate) fn isolated_since(&self) -> f64 {
-        self.oldest_message + DEPOSED
-    }
-
     pub(crate) fn is_silent(&self, node: Node) -> bool {
         self.get(node).is_some_and(|session| session.is_silent)
     }
 
-    /// Returns whether a node is presumed cut off from the leader, which then reserves an equal share of each limit for it.
-    ///
-    /// A share that is reserved while the node still waits is lost, so the threshold exceeds the node's longest timeout.
-    pub(crate) fn is_isolated(&self, node: Node) -> bool {
-        self.get(node).is_some_and(|session| session.is_isolated)
+    /// Returns whether a node is presumed dead or cut off: its stream has closed, or it has been silent for longer than it would wait.
+    pub(crate) fn is_absent(&self, node: Node) -> bool {
+        self.get(node).is_none_or(|session| session.is_absent)
+    }
+
+    pub(crate) fn is_recorded(&self, node: Node) -> bool {
+        self.get(node).is_some_and(|session| session.is_recorded)
     }
 
     fn get(&self, node: Node) -> Option<&Session> {

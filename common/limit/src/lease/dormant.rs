@@ -48,7 +48,7 @@ impl LeaseState {
         let spent = if self.spent > 0.0 { (self.spent as f32).next_up() } else { 0.0 };
         Some(DormantState {
             heard: self.heard,
-            dripped: self.reported_refill(now),
+            dripped: self.refilled(now),
             granted_seen: whole(self.granted_seen)?,
             lease_seen: self.lease_seen,
             // Lossless: the packed level has fewer significant bits than an `f32`.
@@ -124,6 +124,11 @@ impl DormantState {
     /// Returns whether the snapshot can be dropped: it has no demand, tokens or recent consumption.
     pub fn is_over(&self, now: f64, rule: &ClusterLimit) -> bool {
         self.is_reported() && self.spent(now, rule) == 0.0
+    }
+
+    /// Returns whether the bucket could admit a request without the leader.
+    pub fn has_tokens(&self) -> bool {
+        self.tokens >= 1.0
     }
 
     fn is_reported(&self) -> bool {

@@ -3,7 +3,8 @@
 //! While a leader responds, every token is in one place (the leader, a node or a message), so the nodes together
 //! admit what one bucket would. Otherwise a node under [`Isolation::Share`] *falls back* to its equal share: it borrows the
 //! part of its burst share that it has not used recently, and refills at its share of the rate or at its lease, whichever is
-//! higher. The first grant from a recovered leader ends the fallback, and the node repays the borrowed tokens it spent.
+//! higher. The first grant from a recovered leader ends the fallback. The node repays the borrowed tokens that it spent from that grant,
+//! and reports all other usage as refill, which the leader charges to its bucket.
 //!
 //! `now` is the node's monotonic clock in seconds, the same clock that the [`LocalBucket`] uses.
 
@@ -63,13 +64,6 @@ pub struct LeaseState {
     credited: f64,
     /// Tokens that the node added to its own bucket because the leader is unavailable; `None` in normal operation.
     loan: Option<f64>,
-    /// When the borrowed token count was last updated, and the total tokens refilled by then.
-    amortized: (f64, f64),
-    /// The running total of refilled tokens when a node without a lease lost contact with the leader.
-    ///
-    /// Reports repeat this total during the outage, and state usage as `spent` and as debt instead. Otherwise the leader would deduct the
-    /// usage too late, from a bucket that has since refilled.
-    refill_before_fallback: Option<f64>,
     /// Tokens that the node borrowed and spent during earlier leader outages, and must still repay.
     owed: f64,
     /// The total tokens refilled when the leader's last message arrived. `rate_since_word` is the highest refill rate since then.
@@ -127,8 +121,6 @@ impl LeaseState {
             lease_seen: 0,
             granted_seen: 0.0,
             loan: None,
-            amortized: (now, 0.0),
-            refill_before_fallback: None,
             owed: 0.0,
             refill_at_message: 0.0,
             rate_since_word: 0.0,
@@ -225,6 +217,10 @@ impl LeaseState {
                 self.has_leftover |= tokens > 0.0 && self.bucket.waiting() < self.waiting_at_request;
                 let repaid = tokens.min(self.owed);
                 self.owed -= repaid;
+                if self.loan.is_none() && wait > 0.0 {
+                    // Other nodes could take every later token too, so report the remaining debt as refill.
+                    self.credited -= std::mem::take(&mut self.owed);
+                }
                 self.credited += self.bucket.put(nanos(now), tokens - repaid);
                 self.granted_seen = granted;
                 self.deadline = None;
@@ -238,7 +234,7 @@ impl LeaseState {
                 acknowledgement = Some(self.report(now, 0.0));
             }
         }
-        self.refill_at_message = self.reported_refill(now);
+        self.refill_at_message = self.refilled(now);
         self.rate_since_word = self.refill().rate;
         self.update_empty_action(true);
         acknowledgement
@@ -255,7 +251,6 @@ impl LeaseState {
     ///
     /// Returns true if a token request timed out. The caller must then treat the leader as unreachable for all buckets.
     pub fn watch(&mut self, now: f64, link: LeaderLink, rule: &ClusterLimit, isolation: Isolation) -> bool {
-        self.amortize(now);
         self.configure(rule, isolation);
         let has_timed_out = self.deadline.is_some_and(|deadline| now > deadline);
         let is_up = link.is_up && !has_timed_out;
@@ -264,7 +259,7 @@ impl LeaseState {
             (self.deadline, self.retry_at) = (None, now);
             self.bucket.complete_request(0);
             if now - link.heard > LEASE {
-                self.expire(now, rule);
+                self.expire(now);
             }
         }
         self.update_empty_action(is_up);
@@ -311,44 +306,30 @@ impl LeaseState {
         self.apply_refill(now);
     }
 
-    /// Repays tokens borrowed during a leader outage, using refill that overflowed the local bucket.
-    ///
-    /// The leader has already deducted that refill. Without this repayment, both its bucket and the local one would be empty after the
-    /// outage.
-    fn amortize(&mut self, now: f64) {
-        let Some(loan) = self.loan else { return };
-        let (since, before) = self.amortized;
-        let overflow = self.refill().rate * (now - since) - (self.refilled(now) - before);
-        let repaid = overflow.min(loan).max(0.0);
-        self.loan = Some(loan - repaid);
-        self.credited -= repaid;
-        self.amortized = (now, self.refilled(now));
-    }
-
     /// Stops serving without the leader: removes the unspent borrowed tokens, and records the spent ones as debt, in whole tokens.
     fn end_fallback(&mut self, now: f64) {
-        self.amortize(now);
         let Some(loan) = self.loan.take() else { return };
         self.apply_refill(now);
         let unspent = loan.min(self.bucket.level(nanos(now)).max(0.0));
-        self.owed += (loan - self.withdraw(now, unspent)).round();
+        let spent = loan - self.withdraw(now, unspent);
+        self.owed += spent.round();
+        // The difference is reported as refill, so that rounding errors do not add up.
+        self.credited -= spent - spent.round();
         self.has_leftover = true;
     }
 
-    /// Discards an expired lease, and any tokens beyond those that the leader reserves for an unreachable node.
-    fn expire(&mut self, now: f64, rule: &ClusterLimit) {
+    /// Discards an expired lease, and any tokens beyond the equal share, because the leader no longer reserves them.
+    fn expire(&mut self, now: f64) {
         if self.lease != Lease::default() {
             self.set_lease(now, Lease::default());
         }
-        let excess =
-            self.bucket.level(nanos(now)) - self.equal_share.map_or(rule.fallback_reserve(), |share| share.cap);
+        let excess = self.bucket.level(nanos(now)) - self.equal_share.map_or(0.0, |share| share.cap);
         if excess > FRACTION_MIN {
             self.withdraw(now, excess);
         }
     }
 
     fn set_lease(&mut self, now: f64, lease: Lease) {
-        self.amortize(now);
         self.has_leftover |= self.lease.rate > 0.0 && lease.rate == 0.0;
         self.lease = lease;
         self.apply_refill(now);
@@ -364,12 +345,6 @@ impl LeaseState {
         let refill = self.refill();
         self.bucket.set_lease(nanos(now), refill);
         self.rate_since_word = self.rate_since_word.max(refill.rate);
-        if let Some(before) = self.refill_before_fallback.take() {
-            self.credited += self.reported_refill(now) - before;
-        }
-        self.refill_before_fallback =
-            (self.loan.is_some() && self.lease.rate == 0.0).then(|| self.reported_refill(now));
-        self.amortized = (now, self.refilled(now));
     }
 
     fn count_spent(&mut self, now: f64, share_rate: f64) {
@@ -402,14 +377,9 @@ impl LeaseState {
         self.bucket.level(nanos(now)) + self.bucket.admitted() as f64 - self.credited
     }
 
-    /// The total refill that is reported to the leader.
-    fn reported_refill(&self, now: f64) -> f64 {
-        self.refill_before_fallback.unwrap_or_else(|| self.refilled(now))
-    }
-
     fn report(&mut self, now: f64, back: f64) -> Report {
         self.is_unacknowledged = true;
-        let dripped = self.reported_refill(now);
+        let dripped = self.refilled(now);
         let spent = self.spent + self.bucket.admitted().saturating_sub(self.admitted) as f64;
         Report {
             demand: self.demand.per_s(),

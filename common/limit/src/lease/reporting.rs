@@ -70,6 +70,11 @@ impl LeaseState {
         has_reserve && is_settled && !self.bucket.allows_overdraft()
     }
 
+    /// Returns whether the bucket depends only on grants, and so needs no frequent heartbeats.
+    pub fn is_unleased(&self) -> bool {
+        self.refill() == Lease::default()
+    }
+
     fn is_deferred(&self, now: f64) -> bool {
         let (current, reported) = (self.demand.per_s(), self.reported_demand);
         let has_jumped = current.max(reported) > DEMAND_JUMP * current.min(reported) + LEASE_RATE_MIN;

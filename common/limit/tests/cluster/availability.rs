@@ -1,11 +1,6 @@
 //! Quiet and bursty clients that stay within their limit are never throttled.
 
-use std::sync::Arc;
-
-use sluice_limit::{
-    ClusterLimit, EnforcementPolicy, Isolation, LeaderLink, LeaderMessage, LeaderMessageKind, LeaseState, LocalBucket,
-    Mode, TakeOutcome,
-};
+use sluice_limit::{EnforcementPolicy, Mode};
 
 use super::{
     RUNS, assert_accuracy,
@@ -129,18 +124,4 @@ fn tokens_borrowed_in_an_outage_are_deducted_exactly_once() {
         let outcome = world::run(client.with(fault));
         assert!(outcome.throttled.abs_diff(5 * 40 - 100) <= 1, "{fault:?}: {outcome:?}");
     }
-}
-
-#[test]
-fn a_node_retains_its_share_of_the_burst_once_an_outage_has_refilled_it() {
-    let retained_after = |seconds: f64| {
-        let (rule, bucket) = (ClusterLimit::new(4.0, 20, 4), Arc::new(LocalBucket::new(0)));
-        let mut lease_state = LeaseState::new(Arc::clone(&bucket), 0.0);
-        lease_state.watch(0.0, LeaderLink { is_up: false, heard: 0.0 }, &rule, Isolation::Share);
-        let saying = LeaderMessageKind::Granted { tokens: 0.0, wait: 0.0, next_in: 0.0, granted: 0.0 };
-        lease_state.hear(seconds, &LeaderMessage { sent: seconds, is_unleased: true, has_plenty: false, saying });
-        (0..20).filter(|_| bucket.take(world::nanos(seconds)).fate == TakeOutcome::Admitted).count()
-    };
-    // The share is one token per second and a burst of five.
-    assert_eq!([0.5, 3.5, 30.0].map(retained_after), [0, 3, 5]);
 }

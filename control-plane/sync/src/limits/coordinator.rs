@@ -2,15 +2,11 @@
 //!
 //! INVARIANT: it sends messages only while a quorum has confirmed its leadership so recently that no other leader can exist.
 
-use std::{
-    collections::{BTreeSet, HashMap},
-    sync::Arc,
-    time::Duration,
-};
+use std::{collections::HashMap, sync::Arc, time::Duration};
 
 use sluice_limit::{
     Node,
-    timing::{HEARTBEAT_PAUSE_MAX, REPORT_EVERY, SHARE_EVERY, heartbeat_pause},
+    timing::{HEARTBEAT_PAUSE_MAX, REPORT_EVERY, SHARE_EVERY, UNLEASED_PAUSE, heartbeat_pause},
 };
 use sluice_proto::limit::{FromCoordinator, Hello, Welcome, Words, from_coordinator};
 use tokio::{
@@ -19,14 +15,16 @@ use tokio::{
 };
 use tracing::{debug, info};
 
-use super::{Event, Outgoing, QueuedMessage, ResponsePermit, nearly_spent::NearlySpent, term::TermState};
+use super::{
+    Event, Outgoing, QueuedMessage, ResponsePermit, member_lists::MemberLists, nearly_spent::NearlySpent,
+    term::TermState,
+};
 use crate::source::Source;
 
-/// The interval between checks for data nodes that were removed from the cluster, and for abandoned streams.
+/// The interval between readings of the data nodes' records, and between checks for abandoned streams.
 const RELEASE_EVERY: Duration = Duration::from_secs(1);
-/// The maximum number of data nodes that store the rate limiter's member list for the next leader. One surviving copy is enough, and
-/// sending it to every node would take quadratic traffic.
-const LIST_HOLDERS_MAX: usize = 16;
+/// How long a new leader waits to apply its predecessor's last records of data nodes.
+const CATCH_UP_TIMEOUT: Duration = Duration::from_secs(1);
 
 /// The interval at which a leader whose lease has lapsed checks it again.
 const LEASE_CHECK_EVERY: Duration = Duration::from_millis(5);
@@ -45,11 +43,15 @@ pub(super) async fn run<S: Source>(source: S, nearly_spent: Arc<NearlySpent>, mu
         let now = *leadership.borrow_and_update();
         if now.this {
             info!(term = now.term, "this node now coordinates cluster-wide limits");
-            let mut coordinator = Coordinator::new(&source, (previous, now.term), epoch);
-            coordinator.nearly_spent = Arc::clone(&nearly_spent);
+            let coordinate = async {
+                let expected = expected_nodes(&source).await;
+                let mut coordinator = Coordinator::new(&source, (previous, now.term), epoch, expected);
+                coordinator.nearly_spent = Arc::clone(&nearly_spent);
+                coordinator.run(&mut events).await;
+            };
             // Cancel safe: the coordinator's state is discarded when its term ends.
             tokio::select! {
-                () = coordinator.run(&mut events) => return,
+                () = coordinate => return,
                 _ = leadership.wait_for(|later| !later.this || later.term != now.term) => {}
             }
             previous = now.term;
@@ -64,6 +66,14 @@ pub(super) async fn run<S: Source>(source: S, nearly_spent: Arc<NearlySpent>, mu
             changed = leadership.changed() => if changed.is_err() { return },
         }
     }
+}
+
+/// Returns the IDs of the data nodes that may hold leases of the previous leader.
+async fn expected_nodes<S: Source>(source: &S) -> Vec<String> {
+    let is_current = source.caught_up((Instant::now() + CATCH_UP_TIMEOUT).into_std()).await;
+    let view = source.view();
+    let joined = || view.nodes().into_iter().filter(|node| node.role == "data").map(|node| node.id).collect();
+    view.serving_data_nodes().filter(|_| is_current).unwrap_or_else(joined)
 }
 
 /// A further stream of a data node process, which replaces the current one with its first batch.
@@ -82,9 +92,10 @@ struct Coordinator<'s, S> {
     term: TermState,
     streams: HashMap<Node, Outgoing>,
     pending: HashMap<Node, Vec<PendingStream>>,
-    /// The data nodes chosen to store the list of rate limiter members for the next leader. Other nodes get an empty list, so none has a
-    /// stale copy.
-    list_holders: BTreeSet<Node>,
+    /// Set while the replicated state has no records of data nodes.
+    member_lists: Option<MemberLists>,
+    /// The number of nodes and the digest of the nearly spent quotas at the last tick.
+    announced: (u32, Option<u64>),
     epoch: Instant,
     /// The average seconds by which a tick is late, which measures the leader's queue.
     delay: f64,
@@ -94,16 +105,17 @@ struct Coordinator<'s, S> {
 }
 
 impl<'s, S: Source> Coordinator<'s, S> {
-    fn new(source: &'s S, (previous, number): (u64, u64), epoch: Instant) -> Self {
-        let joined = source.view().nodes().into_iter().filter(|node| node.role == "data").map(|node| node.id);
-        let term = TermState::new(epoch.elapsed().as_secs_f64(), previous, joined.collect());
+    fn new(source: &'s S, (previous, number): (u64, u64), epoch: Instant, expected: Vec<String>) -> Self {
+        let term = TermState::new(epoch.elapsed().as_secs_f64(), expected);
+        let has_records = source.view().serving_data_nodes().is_some();
         Self {
             source,
             number,
             term,
             streams: HashMap::new(),
             pending: HashMap::new(),
-            list_holders: BTreeSet::new(),
+            member_lists: (!has_records).then(|| MemberLists::new(previous)),
+            announced: (0, None),
             epoch,
             delay: 0.0,
             nearly_spent: Arc::default(),
@@ -147,11 +159,19 @@ impl<'s, S: Source> Coordinator<'s, S> {
                     }
                 }
                 _ = releases.tick() => {
-                    let view = self.source.view();
-                    self.term.release(|node_id| view.is_removed(node_id));
+                    self.read_records();
                     self.drop_abandoned_streams();
                 }
             }
+        }
+    }
+
+    fn read_records(&mut self) {
+        let view = self.source.view();
+        self.term.release(|node_id| view.is_removed(node_id));
+        if let Some(serving) = view.serving_data_nodes() {
+            self.term.set_serving(serving.into_iter().collect());
+            self.member_lists = None;
         }
     }
 
@@ -165,6 +185,12 @@ impl<'s, S: Source> Coordinator<'s, S> {
             Event::Joined { node_id, hello, out, number } => {
                 if let Some(node) = self.join(now, node_id, hello, out) {
                     let _ = number.send(node);
+                }
+            }
+            Event::Closed { node, stream } => {
+                let current = self.streams.get(&node).zip(stream.upgrade());
+                if current.is_some_and(|(current, closed)| current.same_channel(&closed)) {
+                    self.close(node);
                 }
             }
             Event::Query { limits, held } => {
@@ -196,11 +222,17 @@ impl<'s, S: Source> Coordinator<'s, S> {
             self.pending.entry(node).or_default().push(PendingStream { out, digest, wants_nearly_spent });
             return Some(node);
         }
-        let Some(node) = self.term.join(now, node_id, hello) else {
+        if let Some(lists) = &mut self.member_lists {
+            lists.receive(&hello, &mut self.term);
+        }
+        let Some(node) = self.term.join(now, node_id, hello.incarnation) else {
             // Each start of a data node uses one number. All nodes reconnect and report their tokens, as after an election.
             info!("restarting the limit coordinator, because it has used all its session numbers");
             let nearly_spent = Arc::clone(&self.nearly_spent);
-            *self = Self { nearly_spent, ..Self::new(self.source, (self.number, self.number), self.epoch) };
+            *self = Self {
+                nearly_spent,
+                ..Self::new(self.source, (self.number, self.number), self.epoch, self.term.members())
+            };
             return None;
         };
         let members = self.offer_members(node);
@@ -223,36 +255,51 @@ impl<'s, S: Source> Coordinator<'s, S> {
         streams.drain(..=index).next_back()
     }
 
+    fn close(&mut self, node: Node) {
+        self.streams.remove(&node);
+        self.term.disconnect(node);
+    }
+
     fn drop_abandoned_streams(&mut self) {
+        self.streams.retain(|node, _| self.term.has(*node));
+        self.digests.retain(|node, _| self.streams.contains_key(node));
         self.pending.retain(|node, streams| {
             streams.retain(|pending| !pending.out.is_closed());
             self.term.has(*node) && !streams.is_empty()
         });
     }
 
-    /// Makes a node a holder of the member list if more are needed. Returns the list for a holder, and otherwise an empty one.
     fn offer_members(&mut self, node: Node) -> Vec<String> {
-        if self.list_holders.len() < LIST_HOLDERS_MAX {
-            self.list_holders.insert(node);
-        }
-        if self.list_holders.contains(&node) { self.term.members() } else { Vec::new() }
+        self.member_lists.as_mut().map(|lists| lists.offer(node, &self.term)).unwrap_or_default()
     }
 
-    /// Sends the rate limiter's member list to the data nodes chosen to store it for the next leader. Chosen nodes that have disconnected
-    /// are replaced first.
-    fn send_members(&mut self, now: f64, members: &[String]) {
-        self.streams.retain(|node, out| self.term.has(*node) && !out.is_closed());
-        self.digests.retain(|node, _| self.streams.contains_key(node));
-        self.list_holders.retain(|node| self.streams.contains_key(node));
-        for node in self.streams.keys() {
-            if self.list_holders.len() >= LIST_HOLDERS_MAX {
-                break;
-            }
-            self.list_holders.insert(*node);
+    /// Sends a changed member list to the nodes that store it.
+    fn send_members(&mut self, now: f64) {
+        let Some(lists) = &mut self.member_lists else { return };
+        let Some(members) = self.term.changed_members() else { return };
+        let connected = self.streams.iter().filter(|(node, out)| self.term.has(**node) && !out.is_closed());
+        for node in lists.renew_holders(&connected.map(|(node, _)| *node).collect()) {
+            self.send(now, node, Words { members: members.clone(), ..Words::default() }, None);
         }
-        for node in self.list_holders.clone() {
-            self.send(now, node, Words { members: members.to_vec(), ..Words::default() }, None);
+    }
+
+    /// Sends changes that the nodes would need in an outage. In a large fleet, they wait for each node's next heartbeat.
+    fn announce(&mut self, now: f64) {
+        let current = (self.nodes(), self.nearly_spent.digest(self.number));
+        if std::mem::replace(&mut self.announced, current) == current || heartbeat_pause(self.nodes()) > 0.0 {
+            return;
         }
+        // A message renews the node's leases, so a silent node must get none.
+        let responsive: Vec<Node> =
+            self.streams.keys().copied().filter(|node| self.term.is_responsive(now, *node)).collect();
+        for node in responsive {
+            self.send(now, node, Words::default(), None);
+        }
+    }
+
+    fn nodes(&self) -> u32 {
+        let nodes = self.term.nodes();
+        self.member_lists.as_ref().map_or(nodes, |lists| lists.estimate_nodes(self.streams.len(), nodes))
     }
 
     fn tick(&mut self) {
@@ -263,24 +310,30 @@ impl<'s, S: Source> Coordinator<'s, S> {
         for (node, words) in self.term.tick(now) {
             self.send(now, node, words, None);
         }
-        if let Some(members) = self.term.changed_members() {
-            self.send_members(now, &members);
-        }
+        self.send_members(now);
+        self.announce(now);
     }
 
     fn send(&mut self, now: f64, node: Node, words: Words, permit: Option<ResponsePermit>) {
         let Some(out) = self.streams.get(&node) else { return };
-        let nodes = self.term.nodes();
+        let nodes = self.nodes();
         let nearly_spent = self.digests.get_mut(&node).and_then(|known| {
             self.nearly_spent.since(self.number, *known).inspect(|message| *known = Some(message.digest))
         });
         let pause = (PAUSE_PER_DELAY * (self.delay - SHARE_EVERY)).clamp(heartbeat_pause(nodes), HEARTBEAT_PAUSE_MAX);
         #[expect(clippy::cast_possible_truncation, reason = "a fraction of a second")]
-        let words = Words { sent: now, nodes, heartbeat_pause_max: pause as f32, nearly_spent, ..words };
+        let words = Words {
+            sent: now,
+            nodes,
+            heartbeat_pause_max: pause as f32,
+            unleased_pause_max: UNLEASED_PAUSE as f32,
+            nearly_spent,
+            ..words
+        };
         let kind = Some(from_coordinator::Kind::Words(words));
         // Close the stream of a node that has stopped reading. It will reconnect.
         if out.try_send((Ok(FromCoordinator { kind }), permit)).is_err() {
-            self.streams.remove(&node);
+            self.close(node);
         }
     }
 }
@@ -291,7 +344,10 @@ mod tests {
     use tokio::sync::Semaphore;
 
     use super::*;
-    use crate::testing::{Cluster, Node as ControlNode, quick};
+    use crate::{
+        limits::member_lists::HOLDERS_MAX,
+        testing::{Cluster, Node as ControlNode, quick},
+    };
 
     type Stream = mpsc::Receiver<QueuedMessage>;
 
@@ -315,22 +371,22 @@ mod tests {
     #[tokio::test]
     async fn the_member_list_goes_to_a_fixed_number_of_nodes_and_lost_holders_are_replaced() {
         let cluster = Cluster::start(1, quick());
-        let mut coordinator = Coordinator::new(&cluster.nodes[0], (0, 1), Instant::now());
+        let mut coordinator = Coordinator::new(&cluster.nodes[0], (0, 1), Instant::now(), Vec::new());
         let mut streams: Vec<_> = (0..100).map(|id| join(&mut coordinator, id, 0).unwrap()).collect();
-        assert_eq!(lists(&mut streams).len(), LIST_HOLDERS_MAX);
+        assert_eq!(lists(&mut streams).len(), HOLDERS_MAX);
         coordinator.tick();
-        assert_eq!(lists(&mut streams), [100; LIST_HOLDERS_MAX]);
-        streams.drain(..LIST_HOLDERS_MAX);
+        assert_eq!(lists(&mut streams), [100; HOLDERS_MAX]);
+        streams.drain(..HOLDERS_MAX);
         streams.push(join(&mut coordinator, 100, 0).unwrap());
         coordinator.tick();
-        assert_eq!(lists(&mut streams), [101; LIST_HOLDERS_MAX]);
+        assert_eq!(lists(&mut streams), [101; HOLDERS_MAX]);
     }
 
     #[tokio::test]
     async fn a_node_can_use_any_of_the_streams_that_it_opened_at_once() {
         let cluster = Cluster::start(1, quick());
         for used in 0..3 {
-            let mut coordinator = Coordinator::new(&cluster.nodes[0], (0, 1), Instant::now());
+            let mut coordinator = Coordinator::new(&cluster.nodes[0], (0, 1), Instant::now(), Vec::new());
             let open = |_| {
                 let (out, incoming) = mpsc::channel(8);
                 (out.downgrade(), coordinator.join(0.0, "a".to_owned(), Hello::default(), out).unwrap(), incoming)
@@ -360,7 +416,7 @@ mod tests {
     #[tokio::test]
     async fn a_new_stream_survives_the_old_session_timeout_and_a_late_batch_on_an_older_stream() {
         let cluster = Cluster::start(1, quick());
-        let mut coordinator = Coordinator::new(&cluster.nodes[0], (0, 1), Instant::now());
+        let mut coordinator = Coordinator::new(&cluster.nodes[0], (0, 1), Instant::now(), Vec::new());
         let [_first, (older, node, _incoming), (_, _, newest)] = [0.0, 34.0, 34.0].map(|now| {
             let (out, incoming) = mpsc::channel(8);
             (out.downgrade(), coordinator.join(now, "a".to_owned(), Hello::default(), out).unwrap(), incoming)
@@ -375,7 +431,7 @@ mod tests {
     async fn only_a_large_fleet_may_pause_its_heartbeats() {
         let cluster = Cluster::start(1, quick());
         for (nodes, expected) in [(100, 0.0), (300, 0.2), (1_000, 0.45)] {
-            let mut coordinator = Coordinator::new(&cluster.nodes[0], (0, 1), Instant::now());
+            let mut coordinator = Coordinator::new(&cluster.nodes[0], (0, 1), Instant::now(), Vec::new());
             let mut streams: Vec<_> = (0..nodes).map(|id| join(&mut coordinator, id, 0).unwrap()).collect();
             coordinator.tick();
             let last = std::iter::from_fn(|| streams[0].try_recv().ok()).last().unwrap();
@@ -387,7 +443,7 @@ mod tests {
     #[tokio::test]
     async fn data_nodes_can_restart_more_often_than_there_are_session_numbers() {
         let cluster = Cluster::start(1, quick());
-        let mut coordinator = Coordinator::new(&cluster.nodes[0], (0, 1), Instant::now());
+        let mut coordinator = Coordinator::new(&cluster.nodes[0], (0, 1), Instant::now(), Vec::new());
         let bystander = join(&mut coordinator, 0, 0).unwrap();
         for incarnation in 0..usize::from(u16::MAX) {
             assert!(join(&mut coordinator, 1, incarnation).is_some());

@@ -5,6 +5,7 @@
 //! algorithm.
 
 mod coordinator;
+mod member_lists;
 mod nearly_spent;
 mod relay;
 mod settle;
@@ -48,6 +49,8 @@ enum Event {
         /// not the leader.
         number: oneshot::Sender<sluice_limit::Node>,
     },
+    /// A data node's stream has ended.
+    Closed { node: sluice_limit::Node, stream: mpsc::WeakSender<QueuedMessage> },
     /// An operator's query for the current allocations of these limits.
     Query { limits: Vec<u128>, held: oneshot::Sender<Vec<Vec<LimitAllocation>>> },
     /// A batch of reports and token requests from a data node. It gets one response.
@@ -68,7 +71,7 @@ enum Event {
 pub struct LimitAllocation {
     /// The data node's ID, or `None` for the unallocated remainder.
     pub node_id: Option<String>,
-    /// The rate leased to or reserved for the node, in tokens per second.
+    /// The rate leased to the node, in tokens per second.
     pub rate: f64,
     /// The number of rate limit tokens in this allocation, as last known to the leader.
     pub tokens: f64,

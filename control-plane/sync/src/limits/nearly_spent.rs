@@ -106,6 +106,12 @@ impl NearlySpent {
         self.0.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
+    /// Returns the digest of the set, or `None` if the leader of `term` has not scanned yet.
+    pub(super) fn digest(&self, term: u64) -> Option<u64> {
+        let state = self.state();
+        (state.term == Some(term)).then_some(state.digest)
+    }
+
     /// Returns what a data node with the set `known` lacks, or `None` if it is current or the leader of `term` has not scanned yet.
     pub(super) fn since(&self, term: u64, known: Option<u64>) -> Option<NearlySpentQuotas> {
         let state = self.state();

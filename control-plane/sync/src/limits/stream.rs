@@ -66,7 +66,11 @@ where
         // Both branches are cancel-safe: unread messages stay in the stream.
         tokio::select! {
             (message, permit) = next => {
-                let Some(Ok(FromNode { kind: Some(from_node::Kind::Batch(batch)) })) = message else { return };
+                let Some(Ok(FromNode { kind: Some(from_node::Kind::Batch(batch)) })) = message else {
+                    // The coordinator may have stopped too.
+                    let _ = server.events.send(Event::Closed { node, stream }).await;
+                    return;
+                };
                 let mut response = Words::default();
                 if let Some((directory, health)) = &server.keepalives {
                     response.is_directory_current = batch.directory_digest.map(|digest| directory.keep_alive(&node_id, digest));

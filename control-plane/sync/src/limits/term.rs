@@ -6,7 +6,7 @@ use std::collections::{HashMap, HashSet};
 
 use ahash::AHashMap;
 use sluice_limit::{BucketLevel, ClusterLimit, Isolation, LeaderMessage, Node, Report, Sessions, TokenAllocator};
-use sluice_proto::limit::{self as wire, Batch, Entry, Hello, Words};
+use sluice_proto::limit::{self as wire, Batch, Entry, Words};
 
 use super::LimitAllocation;
 
@@ -16,15 +16,15 @@ const SHARDS: usize = 64;
 /// The data node sessions and rate limit buckets of one Raft term.
 pub(super) struct TermState {
     sessions: Sessions,
-    /// The cached number of data node sessions. Every message needs it, and recounting requires a scan.
+    /// The cached number of data nodes that share the limits. Every message needs it, and recounting requires a scan.
     nodes: u32,
     processes: HashMap<String, Process>,
     buckets: [AHashMap<u128, Bucket>; SHARDS],
     /// The IDs of buckets that have received a message since the last tick, without duplicates.
     dirty: Vec<u128>,
     ticks: usize,
-    /// The previous leader's term.
-    previous: u64,
+    /// The data nodes that the replicated state records as serving, if it has such records.
+    serving: Option<HashSet<String>>,
     /// Whether data nodes have joined or left since the member list was last sent.
     has_changed: bool,
 }
@@ -46,7 +46,7 @@ struct Bucket {
 
 impl TermState {
     /// Creates the state for a new term, which expects reports from the data nodes in `joined`.
-    pub(super) fn new(now: f64, previous: u64, joined: Vec<String>) -> Self {
+    pub(super) fn new(now: f64, joined: Vec<String>) -> Self {
         let expected = u16::try_from(joined.len()).unwrap_or(u16::MAX);
         let process = |(number, node_id)| (node_id, Process { node: Node(number), incarnation: None });
         Self {
@@ -56,17 +56,13 @@ impl TermState {
             buckets: std::array::from_fn(|_| AHashMap::new()),
             dirty: Vec::new(),
             ticks: 0,
-            previous,
+            serving: None,
             has_changed: false,
         }
     }
 
     /// Opens or resumes a data node's session. Returns its number, or `None` if all session numbers have been used.
-    pub(super) fn join(&mut self, now: f64, node_id: String, hello: Hello) -> Option<Node> {
-        let Hello { incarnation, members, members_term, .. } = hello;
-        if members_term == self.previous && !members.is_empty() {
-            self.retain_previous_members(&members);
-        }
+    pub(super) fn join(&mut self, now: f64, node_id: String, incarnation: String) -> Option<Node> {
         if let Some(process) = self.processes.get_mut(&node_id) {
             let is_same = process.incarnation.get_or_insert_with(|| incarnation.clone()) == &incarnation;
             if is_same && self.sessions.has(process.node) {
@@ -74,12 +70,13 @@ impl TermState {
                 self.sessions.rejoined(now, process.node);
                 return Some(process.node);
             }
-            let replaced = process.node;
-            self.end(replaced);
+            self.sessions.ended(process.node);
+        } else {
+            self.nodes += 1;
         }
         self.has_changed = true;
         let node = self.sessions.joined(now)?;
-        self.nodes += 1;
+        self.sessions.set_recorded(node, self.serving.as_ref().is_none_or(|serving| serving.contains(&node_id)));
         self.processes.insert(node_id, Process { node, incarnation: Some(incarnation) });
         Some(node)
     }
@@ -99,7 +96,7 @@ impl TermState {
 
     /// Stops waiting for data nodes outside `members` to report their rate limit tokens. `members` lists the only nodes that could have
     /// received tokens from the previous leader.
-    fn retain_previous_members(&mut self, members: &[String]) {
+    pub(super) fn expect_only(&mut self, members: &[String]) {
         let members: HashSet<&String> = members.iter().collect();
         let sessions = &mut self.sessions;
         self.processes.retain(|node_id, process| {
@@ -109,19 +106,23 @@ impl TermState {
             }
             may_hold
         });
-        self.nodes = self.sessions.count();
     }
 
-    fn end(&mut self, node: Node) {
-        self.nodes -= u32::from(self.sessions.has(node));
-        self.sessions.ended(node);
+    /// Records that a node's stream has closed.
+    pub(super) fn disconnect(&mut self, node: Node) {
+        self.sessions.disconnected(node);
+    }
+
+    /// Returns whether a node has a session, and has sent its last message on time.
+    pub(super) fn is_responsive(&self, now: f64, node: Node) -> bool {
+        self.has(node) && self.sessions.kept_back_for(now, node).is_none()
     }
 
     /// Processes a data node's batch of rate limit reports and token requests, and returns the responses. Returns `None` if the node is
     /// leaving or its session has ended.
     pub(super) fn handle_batch(&mut self, now: f64, node: Node, batch: Batch) -> Option<Vec<wire::Word>> {
         if batch.leaving {
-            self.end(node);
+            self.sessions.ended(node);
         }
         if !self.sessions.has(node) {
             return None;
@@ -170,7 +171,7 @@ impl TermState {
     /// store for leader failover.
     pub(super) fn tick(&mut self, now: f64) -> HashMap<Node, Words> {
         self.sessions.look(now);
-        self.nodes = self.sessions.count();
+        self.nodes = self.sessions.sharing_count(now);
         self.ticks = self.ticks.wrapping_add(1);
         let known = self.processes.len();
         self.processes.retain(|_, process| self.sessions.has(process.node));
@@ -213,12 +214,19 @@ impl TermState {
             .collect()
     }
 
-    /// Ends the sessions of data nodes that were removed from the cluster, which releases their reserved shares.
+    /// Ends the sessions of data nodes that were removed from the cluster, which releases their leases.
     pub(super) fn release(&mut self, is_removed: impl Fn(&str) -> bool) {
         for (_, process) in self.processes.iter().filter(|(node_id, _)| is_removed(node_id)) {
             self.sessions.ended(process.node);
         }
-        self.nodes = self.sessions.count();
+    }
+
+    /// Sets which data nodes the replicated state records as serving.
+    pub(super) fn set_serving(&mut self, serving: HashSet<String>) {
+        for (node_id, process) in &self.processes {
+            self.sessions.set_recorded(process.node, serving.contains(node_id));
+        }
+        self.serving = Some(serving);
     }
 
     /// Whether any rate limit is in use.
@@ -241,7 +249,7 @@ impl TermState {
         std::mem::take(&mut self.has_changed).then(|| self.members())
     }
 
-    /// Returns the number of data nodes with a session.
+    /// Returns the number of data nodes that share the limits.
     pub(super) fn nodes(&self) -> u32 {
         self.nodes
     }
@@ -265,14 +273,14 @@ mod tests {
 
     const KEY: u128 = 7;
 
-    /// Returns a new term that follows term 6 and expects the data nodes `a` and `b`.
+    /// Returns a new term that expects the data nodes `a` and `b`.
     fn new_term() -> TermState {
-        TermState::new(0.0, 6, vec!["a".to_owned(), "b".to_owned()])
+        TermState::new(0.0, vec!["a".to_owned(), "b".to_owned()])
     }
 
-    fn hello(incarnation: &str, members: &[&str], members_term: u64) -> Hello {
-        let members = members.iter().map(ToString::to_string).collect();
-        Hello { incarnation: incarnation.to_owned(), members, members_term, ..Hello::default() }
+    /// Returns a new term that expects only the data node `a`.
+    fn term_of_one() -> TermState {
+        TermState::new(0.0, vec!["a".to_owned()])
     }
 
     /// Returns a batch that requests one token from a bucket with a rate of 1 per second.
@@ -294,34 +302,23 @@ mod tests {
     #[test]
     fn no_tokens_are_granted_until_all_nodes_have_reported() {
         let mut term = new_term();
-        let a = term.join(0.0, "a".to_owned(), hello("1", &[], 0)).unwrap();
+        let a = term.join(0.0, "a".to_owned(), "1".to_owned()).unwrap();
         assert_eq!(granted(term.handle_batch(0.1, a, ask(3))), 0.0);
-        let b = term.join(0.1, "b".to_owned(), hello("1", &[], 0)).unwrap();
+        let b = term.join(0.1, "b".to_owned(), "1".to_owned()).unwrap();
         assert_eq!(term.handle_batch(0.1, b, Batch { attached: true, ..Batch::default() }), Some(Vec::new()));
         term.tick(0.2);
         assert!(granted(term.handle_batch(0.2, a, ask(3))) >= 1.0);
     }
 
     #[test]
-    fn recovery_does_not_wait_for_nodes_absent_from_the_previous_term() {
-        for (members_term, is_given) in [(6, true), (5, false)] {
-            let mut term = new_term();
-            let a = term.join(0.0, "a".to_owned(), hello("1", &["a"], members_term)).unwrap();
-            assert_eq!(granted(term.handle_batch(0.0, a, ask(3))), 0.0);
-            term.tick(0.1);
-            assert_eq!(granted(term.handle_batch(0.1, a, ask(3))) >= 1.0, is_given, "members of term {members_term}");
-        }
-    }
-
-    #[test]
     fn a_grant_on_a_broken_stream_is_released() {
-        let mut term = new_term();
-        let a = term.join(0.0, "a".to_owned(), hello("1", &["a"], 6)).unwrap();
+        let mut term = term_of_one();
+        let a = term.join(0.0, "a".to_owned(), "1".to_owned()).unwrap();
         drop(term.handle_batch(0.0, a, Batch { attached: true, ..Batch::default() }));
         term.tick(0.1);
         assert!(granted(term.handle_batch(0.1, a, ask(9))) >= 1.0);
         assert_eq!(term.allocations(0.1, KEY).len(), 2);
-        assert_eq!(term.join(0.5, "a".to_owned(), hello("1", &[], 0)), Some(a));
+        assert_eq!(term.join(0.5, "a".to_owned(), "1".to_owned()), Some(a));
         let mut knows_nothing = ask(9);
         (knows_nothing.entries[0].ask, knows_nothing.entries[0].report) = (None, Some(wire::Report::default()));
         drop(term.handle_batch(0.5, a, knows_nothing));
@@ -330,8 +327,8 @@ mod tests {
 
     #[test]
     fn an_empty_grant_states_when_the_next_token_is_due() {
-        let mut term = new_term();
-        let a = term.join(0.0, "a".to_owned(), hello("1", &["a"], 6)).unwrap();
+        let mut term = term_of_one();
+        let a = term.join(0.0, "a".to_owned(), "1".to_owned()).unwrap();
         drop(term.handle_batch(0.0, a, Batch { attached: true, ..Batch::default() }));
         term.tick(0.1);
         let mut next_in = |now| {
@@ -346,33 +343,53 @@ mod tests {
         assert!(matches!(next_in(0.35), (0.0, 0.74..0.76)), "one a second");
     }
 
-    #[test]
-    fn a_dead_nodes_share_is_reserved_until_it_is_removed() {
-        let mut term = new_term();
-        let [a, b] = ["a", "b"].map(|id| term.join(0.0, id.to_owned(), hello("1", &["a", "b"], 6)).unwrap());
-        for node in [a, b] {
-            drop(term.handle_batch(0.0, node, Batch { attached: true, ..Batch::default() }));
-        }
-        term.tick(0.1);
-        drop(term.handle_batch(0.1, a, ask(9)));
-        let reserved = |term: &TermState, now| {
-            let held = term.allocations(now, KEY).into_iter().find(|held| held.node_id.as_deref() == Some("b"));
-            held.map(|held| (held.rate, held.kept_back_for.map(f64::round)))
-        };
-        assert_eq!(reserved(&term, 0.1), None);
-        drop(term.handle_batch(5.0, a, Batch::default()));
-        term.tick(5.0);
-        assert_eq!(reserved(&term, 5.0), Some((0.5, Some(30.0))), "half the rate, until 35 s after it was heard last");
-        term.release(|node_id| node_id == "b");
-        term.tick(5.1);
-        assert_eq!((reserved(&term, 5.1), term.nodes()), (None, 1));
+    /// Returns a term in which `a` has reported heavy traffic, and the session of `a`.
+    fn busy_term(share_on_isolation: bool, serving: &[&str]) -> (TermState, Node) {
+        let mut term = term_of_one();
+        let a = term.join(0.0, "a".to_owned(), "1".to_owned()).unwrap();
+        term.set_serving(serving.iter().map(ToString::to_string).collect());
+        let mut batch = ask(100);
+        batch.entries[0].rule = Some(wire::Rule { rate: 100.0, burst: 100, share_on_isolation });
+        batch.entries[0].report = Some(wire::Report { demand: 40.0, ..wire::Report::default() });
+        drop(term.handle_batch(0.0, a, batch));
+        (term, a)
+    }
+
+    fn leased_at(term: &mut TermState, now: f64) -> f64 {
+        (0..SHARDS).for_each(|_| drop(term.tick(now)));
+        term.allocations(now, KEY).iter().map(|allocation| allocation.rate).sum()
     }
 
     #[test]
-    fn an_announced_pause_delays_the_reservation_by_a_limited_time() {
-        for (heartbeat_pause, silent_at) in [(0.0, 0.3), (0.2, 0.5), (60.0, 0.75), (f32::NAN, 0.3), (-1.0, 0.3)] {
-            let mut term = new_term();
-            let a = term.join(0.0, "a".to_owned(), hello("1", &["a"], 6)).unwrap();
+    fn only_a_closed_limit_reserves_a_dead_nodes_lease_until_it_expires() {
+        for (share_on_isolation, expected) in [(true, [0.0, 0.0, 0.0]), (false, [50.0, 50.0, 0.0])] {
+            let (mut term, a) = busy_term(share_on_isolation, &["a"]);
+            assert_eq!(leased_at(&mut term, 0.1), 50.0);
+            term.disconnect(a);
+            assert_eq!([0.2, 7.0, 7.5].map(|now| leased_at(&mut term, now)), expected);
+            assert_eq!(term.nodes(), 0);
+        }
+    }
+
+    #[test]
+    fn removing_a_node_releases_its_lease() {
+        let (mut term, _) = busy_term(false, &["a"]);
+        assert_eq!(leased_at(&mut term, 0.1), 50.0);
+        term.release(|node_id| node_id == "a");
+        assert_eq!(leased_at(&mut term, 0.2), 0.0);
+    }
+
+    #[test]
+    fn a_closed_limit_is_leased_only_to_nodes_that_the_next_leader_expects() {
+        let leased = [true, false].map(|share_on_isolation| leased_at(&mut busy_term(share_on_isolation, &[]).0, 0.1));
+        assert_eq!(leased, [50.0, 0.0]);
+    }
+
+    #[test]
+    fn an_announced_pause_delays_the_silence_by_a_limited_time() {
+        for (heartbeat_pause, silent_at) in [(0.0, 0.3), (0.2, 0.5), (60.0, 1.25), (f32::NAN, 0.3), (-1.0, 0.3)] {
+            let mut term = term_of_one();
+            let a = term.join(0.0, "a".to_owned(), "1".to_owned()).unwrap();
             drop(term.handle_batch(0.0, a, Batch { attached: true, heartbeat_pause, ..Batch::default() }));
             let reserved = [silent_at - 0.01, silent_at + 0.01].map(|now| {
                 term.tick(now);
@@ -385,7 +402,7 @@ mod tests {
     #[test]
     fn a_new_leader_restores_the_level_from_backups() {
         let mut term = new_term();
-        let [a, b] = ["a", "b"].map(|id| term.join(0.0, id.to_owned(), hello("1", &["a", "b"], 6)).unwrap());
+        let [a, b] = ["a", "b"].map(|id| term.join(0.0, id.to_owned(), "1".to_owned()).unwrap());
         for node in [a, b] {
             drop(term.handle_batch(0.0, node, Batch { attached: true, ..Batch::default() }));
         }
@@ -397,7 +414,7 @@ mod tests {
         assert!(term.tick(0.2).is_empty(), "both know it");
 
         let mut successor = new_term();
-        let b = successor.join(0.0, "b".to_owned(), hello("1", &["a", "b"], 6)).unwrap();
+        let b = successor.join(0.0, "b".to_owned(), "1".to_owned()).unwrap();
         let entry = Entry { id: of_b.id, rule: of_b.rule, left: Some(1.0), ..Entry::default() };
         drop(successor.handle_batch(0.0, b, Batch { entries: vec![entry], attached: true, ..Batch::default() }));
         successor.tick(1.4);
@@ -410,11 +427,11 @@ mod tests {
     #[test]
     fn leaving_or_restarting_ends_a_session() {
         let mut term = new_term();
-        let a = term.join(0.0, "a".to_owned(), hello("1", &["a", "b"], 6)).unwrap();
-        assert_eq!(term.join(0.1, "a".to_owned(), hello("1", &[], 0)), Some(a), "another stream of the same process");
-        assert_ne!(term.join(0.2, "a".to_owned(), hello("2", &[], 0)), Some(a));
+        let a = term.join(0.0, "a".to_owned(), "1".to_owned()).unwrap();
+        assert_eq!(term.join(0.1, "a".to_owned(), "1".to_owned()), Some(a), "another stream of the same process");
+        assert_ne!(term.join(0.2, "a".to_owned(), "2".to_owned()), Some(a));
         assert_eq!(term.handle_batch(0.2, a, Batch::default()), None);
-        let b = term.join(0.2, "b".to_owned(), hello("1", &[], 0)).unwrap();
+        let b = term.join(0.2, "b".to_owned(), "1".to_owned()).unwrap();
         assert_eq!(term.handle_batch(0.3, b, Batch { leaving: true, ..Batch::default() }), None);
         term.tick(0.3);
         assert_eq!(term.changed_members(), Some(vec!["a".to_owned()]));

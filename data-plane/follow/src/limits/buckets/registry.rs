@@ -16,7 +16,7 @@ use std::{
 
 use ahash::AHashMap;
 use sluice_compile::{Throttle, ThrottleId};
-use sluice_limit::{ClusterLimit, DormantState, EnforcementPolicy, LeaderMessage, Limit, LocalBucket};
+use sluice_limit::{ClusterLimit, DormantState, EnforcementPolicy, Isolation, LeaderMessage, Limit, LocalBucket};
 use sluice_telemetry::{Counter, Metrics, metric};
 use tokio::sync::{Notify, mpsc};
 
@@ -265,14 +265,16 @@ impl BucketRegistry {
 
     /// Removes expired inactive buckets from some of the shards. `step` is a counter that rotates through the shards.
     ///
-    /// Returns the buckets that the background task does not track yet, and those that must send the leader a final report.
-    pub(crate) fn sweep(&self, step: usize, now: f64, now_ns: u64) -> Vec<Arc<BucketEntry>> {
+    /// Returns the buckets that the background task does not track yet, and those that must send the leader a final report. If the
+    /// node's leases `have_expired`, it also returns those that must discard their tokens.
+    pub(crate) fn sweep(&self, step: usize, now: f64, now_ns: u64, have_expired: bool) -> Vec<Arc<BucketEntry>> {
         let (nodes, mut found) = (self.nodes.load(Relaxed), Vec::new());
         for shard in self.shards.iter().skip(step % SWEEP_STEPS).step_by(SWEEP_STEPS) {
             let mut shard = shard.lock().unwrap_or_else(PoisonError::into_inner);
             found.extend(shard.active.values().filter(|handle| Arc::strong_count(handle) == 1).map(Arc::clone));
             drop(shard.dormant.extract(usize::MAX, |row| row.rest.is_over(now, &row.settings.rule(nodes))));
-            let due = shard.dormant.extract(WOKEN_MAX, |row| row.rest.is_due(now));
+            let must_discard = |row: &Row| row.settings.manner.isolation == Isolation::Closed && row.rest.has_tokens();
+            let due = shard.dormant.extract(WOKEN_MAX, |row| row.rest.is_due(now) || have_expired && must_discard(row));
             found.extend(due.iter().map(|row| shard.wake(row, now_ns, nodes)));
         }
         found

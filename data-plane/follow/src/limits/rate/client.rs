@@ -28,6 +28,7 @@ use tracing::debug;
 
 use super::{
     connector::{LeaderConnector, Route, Stream},
+    health::HealthReporter,
     keepalive::Keepalives,
     node_count::SavedNodeCount,
     round_trip::MessageAge,
@@ -46,8 +47,6 @@ use crate::{
 const WATCH_EVERY: Duration = Duration::from_millis(15);
 /// Seconds without a message after which the node looks for another leader. A message that took longer renews no lease.
 const SILENCE_MAX: f64 = 1.0;
-/// Seconds without a message after which a node that has a control node reports a problem. An election takes less.
-const PROBLEM_AFTER: f64 = 10.0;
 /// The timeout for notifying the leader that this node is shutting down.
 const SHUTDOWN_TIMEOUT: Duration = Duration::from_millis(200);
 /// The most bucket entries in one message.
@@ -94,7 +93,7 @@ pub(crate) async fn run<T: LimitTransport>(task: RateTask<T>, stop: Cancellation
     let digest = nearly_spent.borrow().digest;
     connector.edit_hello(|hello| (hello.wants_nearly_spent, hello.nearly_spent_digest) = (true, digest));
     let tracker = LeaseTracker::new(buckets, node_count.count, meters, clock.now());
-    let health = HealthReporter { status, health, excused: clock.now() };
+    let health = HealthReporter::new(status, health, clock.now());
     let mut node = RateClient { connector, tracker, refills, clock, node_count, health, nearly_spent, keepalives };
     let mut next = None;
     loop {
@@ -120,31 +119,6 @@ struct Clock(Arc<BucketRegistry>);
 impl Clock {
     fn now(&self) -> f64 {
         self.0.now_ns(Instant::now().into_std()) as f64 / 1e9
-    }
-}
-
-/// Publishes the state of the stream for `sluice cluster problems`.
-struct HealthReporter {
-    status: watch::Receiver<FollowStatus>,
-    health: watch::Sender<NodeHealth>,
-    /// When the node last had no control node at all, which is a different problem.
-    excused: f64,
-}
-
-impl HealthReporter {
-    fn update(&mut self, now: f64, silence: f64, route: Option<&Route>) {
-        if self.status.borrow().control.is_none() {
-            self.excused = now;
-        }
-        let is_unshared = silence.min(now - self.excused) > PROBLEM_AFTER;
-        let relay = if let Some(Route::Relayed(follower)) = route { follower.as_str() } else { "" };
-        self.health.send_if_modified(|health| {
-            let is_modified = (health.limits_unshared, health.limits_relay.as_str()) != (is_unshared, relay);
-            if is_modified {
-                (health.limits_unshared, health.limits_relay) = (is_unshared, relay.to_owned());
-            }
-            is_modified
-        });
     }
 }
 
@@ -194,6 +168,7 @@ impl<T: LimitTransport> RateClient<T> {
         let (mut ticks, mut watches) = (every(Duration::from_secs_f64(REPORT_EVERY)), every(WATCH_EVERY));
         let (mut search, mut age): (Option<Search<T>>, _) = (None, MessageAge::default());
         self.tracker.set_round_trip(handshake.as_secs_f64());
+        self.record_fallback();
         self.tracker.connected(self.clock.now());
         loop {
             let is_needed = matches!(route, Route::Relayed(_)) || self.tracker.silence(self.clock.now()) >= SILENCE_MAX;
@@ -234,8 +209,16 @@ impl<T: LimitTransport> RateClient<T> {
         self.tracker.tick(now)
     }
 
+    /// Counts the fallback that a response from the leader ends, if there is one.
+    fn record_fallback(&mut self) {
+        if self.tracker.is_falling_back() {
+            self.health.record_fallback(self.clock.now());
+        }
+    }
+
     fn receive(&mut self, words: Words, age: &mut MessageAge) {
         let now = self.clock.now();
+        self.record_fallback();
         self.tracker.handle_messages(now, &words);
         if let Some(age) = Some(age.measure(now, words.sent)).filter(|age| *age > SILENCE_MAX) {
             self.tracker.backdate(now - age);

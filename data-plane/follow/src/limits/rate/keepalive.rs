@@ -7,8 +7,8 @@ use std::time::Duration;
 
 use tokio::{sync::watch, time::timeout};
 
-/// The time that a task waits for a confirmation. It equals the interval of the calls, and exceeds the longest between heartbeats.
-const CONFIRMATION_TIMEOUT: Duration = Duration::from_secs(1);
+/// The time that a task waits for a confirmation. It exceeds the longest interval between heartbeats by a round trip.
+const CONFIRMATION_TIMEOUT: Duration = Duration::from_millis(1_500);
 
 /// The keepalives of the calls that the rate limit stream can replace. The default ones are never confirmed.
 #[derive(Debug, Clone, Default)]

@@ -2,6 +2,7 @@
 
 pub(super) mod client;
 pub(super) mod connector;
+mod health;
 pub(super) mod keepalive;
 mod node_count;
 mod round_trip;

@@ -11,7 +11,7 @@ use sluice_compile::ThrottleId;
 use sluice_limit::{
     BucketLevel, ClusterLimit, Isolation, LeaderLink, LeaderMessage, LeaderMessageKind, LeaseState, LevelBackups,
     Report, TokenRequest,
-    timing::{HEARTBEAT_PAUSE_MAX, LEASE, request_timeout},
+    timing::{HEARTBEAT_PAUSE_MAX, LEASE, UNLEASED_PAUSE, request_timeout},
 };
 use sluice_proto::limit::{self as wire, Entry, Words};
 use sluice_telemetry::{Counter, Gauge, Metrics, metric};
@@ -33,6 +33,8 @@ pub(super) struct LeaseTracker {
     heartbeat_sent: Option<f64>,
     /// The seconds for which the leader lets this node skip heartbeats and routine reports.
     pause_max: f32,
+    /// The seconds for which the leader lets this node skip heartbeats while it has no lease.
+    unleased_pause_max: f64,
     /// When the uncontended buckets next report. One time for all of them puts their reports in one batch.
     reports_due: f64,
     /// The end of the heartbeat pause. It is extended only when a heartbeat is due, which announces it.
@@ -89,6 +91,7 @@ impl LeaseTracker {
             round_trip: RoundTrip::default(),
             heartbeat_sent: None,
             pause_max: 0.0,
+            unleased_pause_max: 0.0,
             reports_due: f64::MIN,
             paused_until: f64::MIN,
             silence_starts: f64::MIN,
@@ -112,6 +115,7 @@ impl LeaseTracker {
         } else if key.state.lacks(now) {
             let ask = key.state.ask_within(now, request_timeout(self.round_trip.seconds()));
             self.paused_until = now;
+            self.silence_starts = self.silence_starts.min(now);
             self.round_trip.requested(now, id);
             self.meters.asks.increment(1);
             self.in_flight.insert(id);
@@ -125,21 +129,21 @@ impl LeaseTracker {
         if now >= self.reports_due {
             self.reports_due = now + f64::from(self.pause_max).min(HEARTBEAT_PAUSE_MAX);
         }
-        let may_pause = self.may_pause();
-        let is_due = now >= self.paused_until || self.heartbeat_sent.is_some() || !may_pause;
+        let pause_end = self.pause_end(now);
+        let is_due = now >= self.paused_until || self.heartbeat_sent.is_some() || pause_end.is_none();
         let is_repeated = self.heartbeat_sent.is_some();
         // Silence counts from a heartbeat, so a pause of this process is not mistaken for a lost leader.
         let timeout = request_timeout(self.round_trip.seconds());
         if is_due {
             self.link.is_up &= now - *self.heartbeat_sent.get_or_insert(now) <= timeout;
-            self.paused_until = if may_pause { self.reports_due } else { now };
+            self.paused_until = pause_end.map_or(now, |end| if is_repeated { end.min(self.paused_until) } else { end });
         }
         // Repeating a heartbeat that has no response yet would multiply the load on a leader that is already late.
-        let is_redundant = is_repeated && (self.pause_max > 0.0 || !self.link.is_up);
+        let is_redundant = is_repeated && (self.pause_max > 0.0 || pause_end.is_some() || !self.link.is_up);
         self.meters.shared.set(f64::from(u8::from(self.has_stream && self.silence(now) < LEASE)));
         let (link, nodes) = (self.link, self.nodes);
         self.ticks = self.ticks.wrapping_add(1);
-        for handle in self.buckets.sweep(self.ticks, now, nanos(now)) {
+        for handle in self.buckets.sweep(self.ticks, now, nanos(now), now - link.heard > LEASE) {
             if handle.holds_credits() {
                 self.buckets.request_refill(&handle);
             } else {
@@ -182,10 +186,21 @@ impl LeaseTracker {
         (self.paused_until - now).max(0.0) as f32
     }
 
-    /// Returns whether the node is connected and has only dormant or uncontended buckets.
-    fn may_pause(&self) -> bool {
-        let is_allowed = self.pause_max > 0.0 && self.link.is_up && self.outgoing.is_empty();
-        is_allowed && self.keys.values().all(|key| key.state.is_uncontended())
+    /// Returns until when the node may skip heartbeats, if it is connected and has only unleased or only uncontended buckets.
+    fn pause_end(&self, now: f64) -> Option<f64> {
+        if !self.link.is_up || !self.outgoing.is_empty() {
+            return None;
+        }
+        if self.unleased_pause_max > 0.0 && self.keys.values().all(|key| key.state.is_unleased()) {
+            return Some(now + self.unleased_pause_max.min(UNLEASED_PAUSE));
+        }
+        let is_uncontended = self.pause_max > 0.0 && self.keys.values().all(|key| key.state.is_uncontended());
+        is_uncontended.then_some(self.reports_due)
+    }
+
+    /// Returns whether the node enforces limits that are in use without the leader.
+    pub(super) fn is_falling_back(&self) -> bool {
+        !self.link.is_up && !self.keys.is_empty()
     }
 
     /// Marks the connection as down if any token request has timed out.
@@ -211,6 +226,7 @@ impl LeaseTracker {
     pub(super) fn connected(&mut self, now: f64) {
         let heard = std::mem::replace(&mut self.link, LeaderLink { is_up: true, heard: now }).heard;
         (self.heartbeat_sent, self.pause_max, self.paused_until, self.reports_due) = (None, 0.0, now, now);
+        self.unleased_pause_max = 0.0;
         self.has_stream = true;
         self.outgoing.clear();
         self.in_flight.clear();
@@ -255,6 +271,7 @@ impl LeaseTracker {
             self.round_trip.heartbeat(now - sent);
         }
         (self.pause_max, self.silence_starts) = (words.heartbeat_pause_max.max(0.0), self.paused_until);
+        self.unleased_pause_max = words.unleased_pause_max.into();
         self.nodes = words.nodes.max(1);
         self.buckets.nodes.store(self.nodes, Relaxed);
         for level in &words.levels {
