@@ -89,10 +89,10 @@ pub(crate) async fn run<T: LimitTransport>(task: RateTask<T>, stop: Cancellation
     } = task;
     let clock = Clock(Arc::clone(&buckets));
     let node_count = SavedNodeCount::read(&directory, threads);
-    buckets.nodes.store(node_count.count, Relaxed);
+    buckets.nodes.store(node_count.get(), Relaxed);
     let digest = nearly_spent.borrow().digest;
     connector.edit_hello(|hello| (hello.wants_nearly_spent, hello.nearly_spent_digest) = (true, digest));
-    let tracker = LeaseTracker::new(buckets, node_count.count, meters, clock.now());
+    let tracker = LeaseTracker::new(buckets, node_count.get(), meters, clock.now());
     let health = HealthReporter::new(status, health, clock.now());
     let mut node = RateClient { connector, tracker, refills, clock, node_count, health, nearly_spent, keepalives };
     let mut next = None;
@@ -138,7 +138,7 @@ struct RateClient<T: LimitTransport> {
 
 impl<T: LimitTransport> RateClient<T> {
     fn search(&self, current: Option<&Route>) -> Search<T> {
-        Box::pin(Arc::clone(&self.connector).search(self.node_count.count, current.cloned()))
+        Box::pin(Arc::clone(&self.connector).search(self.node_count.get(), current.cloned()))
     }
 
     /// Maintains the buckets without a leader while searching for one. Returns the stream to the leader once connected.

@@ -116,7 +116,7 @@ impl<T: LimitTransport> LeaderConnector<T> {
     /// Tries the control nodes until one accepts a stream. With the route of an open stream, looks only for a newer leader, or for a direct
     /// route instead of a relayed one. Cancel safe.
     ///
-    /// `nodes` is the last known number of data nodes, or `u32::MAX`.
+    /// `nodes` is the last known number of data nodes.
     pub(super) async fn search(self: Arc<Self>, nodes: u32, current: Option<Route>) -> Stream<T> {
         let mut backoff = self.backoff(nodes, current.as_ref());
         let (mut attempts, mut next_at) = (JoinSet::new(), Instant::now());
@@ -164,9 +164,8 @@ impl<T: LimitTransport> LeaderConnector<T> {
     }
 
     fn backoff(&self, nodes: u32, current: Option<&Route>) -> Backoff {
-        let max = match (current, nodes) {
-            (Some(Route::Relayed(_)), _) => RELAYED_BACKOFF_MAX,
-            (_, u32::MAX) => BACKOFF_RANGE.0,
+        let max = match current {
+            Some(Route::Relayed(_)) => RELAYED_BACKOFF_MAX,
             _ => (BACKOFF_PER_NODE * nodes).clamp(BACKOFF_RANGE.0, BACKOFF_RANGE.1),
         };
         Backoff::with_seed(STAGGER.max(max / 4), max, self.state().rng.random())

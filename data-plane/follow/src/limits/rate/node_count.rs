@@ -1,41 +1,63 @@
 //! Persists the number of data nodes, so that a node knows its equal share of each limit if it restarts without a reachable leader.
 
-use std::path::{Path, PathBuf};
+use std::{
+    fs,
+    io::{ErrorKind, Write as _},
+    path::{Path, PathBuf},
+};
 
+use tokio::sync::watch;
 use tracing::warn;
 
-use crate::threads::ThreadMode;
+use crate::{threads::ThreadMode, whole_file};
 
 const FILE: &str = "limits.nodes";
 
-/// The last known number of data nodes, and the file that stores it.
+/// The last known number of data nodes. A background task saves each change.
 #[derive(Debug)]
-pub(super) struct SavedNodeCount {
-    pub(super) count: u32,
-    path: PathBuf,
-    threads: ThreadMode,
-}
+pub(super) struct SavedNodeCount(watch::Sender<Option<u32>>);
 
 impl SavedNodeCount {
-    /// Reads the saved count. Without one, assumes `u32::MAX` nodes, which makes this node's share minimal.
+    /// Reads the saved count.
     pub(super) fn read(directory: &Path, threads: ThreadMode) -> Self {
         let path = directory.join(FILE);
-        let text = std::fs::read_to_string(&path).unwrap_or_default();
-        Self { count: text.trim().parse().unwrap_or(u32::MAX), path, threads }
+        let text = fs::read_to_string(&path);
+        let is_missing = text.as_ref().is_err_and(|error| error.kind() == ErrorKind::NotFound);
+        let count = text.ok().and_then(|text| parse(&text));
+        if count.is_none() && !is_missing {
+            warn!(path = %path.display(), "cannot read the number of data nodes; until it reaches the leader, this node \
+                enforces each limit as if it were the only one");
+        }
+        let (sender, changes) = watch::channel(count);
+        tokio::spawn(save_changes(changes, path, threads));
+        Self(sender)
     }
 
-    /// Saves the count in the background if it has changed. If the write is lost, an earlier count remains.
-    pub(super) fn set(&mut self, count: u32) {
-        if std::mem::replace(&mut self.count, count) == count {
-            return;
+    /// Returns the count, or 1 if it is unknown, because any larger guess could throttle valid clients.
+    pub(super) fn get(&self) -> u32 {
+        self.0.borrow().unwrap_or(1)
+    }
+
+    pub(super) fn set(&self, count: u32) {
+        self.0.send_if_modified(|known| known.replace(count) != Some(count));
+    }
+}
+
+/// A leader numbers its sessions with 16 bits, so a larger count is damage.
+fn parse(text: &str) -> Option<u32> {
+    text.trim().parse::<u16>().ok().filter(|count| *count > 0).map(u32::from)
+}
+
+/// Writes one change at a time, so that an older count never replaces a newer one. If a write fails, the earlier count remains.
+async fn save_changes(mut changes: watch::Receiver<Option<u32>>, path: PathBuf, threads: ThreadMode) {
+    while changes.changed().await.is_ok() {
+        let Some(count) = *changes.borrow_and_update() else { continue };
+        let target = path.clone();
+        let written = threads.spawn_blocking(move || whole_file::replace(&target, |out| writeln!(out, "{count}")));
+        if let Ok(Err(error)) = written.await {
+            warn!(path = %path.display(), %error, "cannot save the number of data nodes, which is used to divide \
+                rate limits after a restart");
         }
-        let path = self.path.clone();
-        self.threads.spawn_blocking(move || {
-            if let Err(error) = std::fs::write(&path, format!("{count}\n")) {
-                warn!(path = %path.display(), %error, "cannot save the number of data nodes, which is used to divide \
-                    rate limits after a restart");
-            }
-        });
     }
 }
 
@@ -44,13 +66,22 @@ mod tests {
     use super::*;
 
     #[tokio::test]
-    async fn the_count_defaults_to_the_maximum_and_survives_a_restart() {
-        let directory = tempfile::tempdir().expect("a folder");
-        let mut known = SavedNodeCount::read(directory.path(), ThreadMode::Own);
-        assert_eq!(known.count, u32::MAX);
-        known.set(4);
-        while SavedNodeCount::read(directory.path(), ThreadMode::Own).count != 4 {
+    async fn the_latest_count_survives_a_restart() {
+        let directory = tempfile::tempdir().unwrap();
+        let count = SavedNodeCount::read(directory.path(), ThreadMode::Own);
+        assert_eq!(count.get(), 1);
+        (1..=4).for_each(|nodes| count.set(nodes));
+        while SavedNodeCount::read(directory.path(), ThreadMode::Own).get() != 4 {
             tokio::task::yield_now().await;
+        }
+    }
+
+    #[tokio::test]
+    async fn a_damaged_file_does_not_shrink_the_share() {
+        let directory = tempfile::tempdir().unwrap();
+        for content in [&b""[..], b"\0\0", b"0\n", b"4294967295\n", b"\xff"] {
+            fs::write(directory.path().join(FILE), content).unwrap();
+            assert_eq!(SavedNodeCount::read(directory.path(), ThreadMode::Own).get(), 1, "{content:?}");
         }
     }
 }
