@@ -17,6 +17,8 @@ const SHORT_RESERVE: f64 = 10.0;
 /// `REFILL_BELOW`, so it covers a ten-minute leader outage.
 const RESERVE: f64 = 900.0;
 const REFILL_BELOW: f64 = 0.8;
+/// The seconds that a node waits for the leader before it uses an overdraft. With one, the reserve only has to cover that wait.
+const OVERDRAFT_WAIT: f64 = 3.0;
 /// The half-life of the peak request rate, in seconds. The peak determines how many quota credits the node reserves.
 const PEAK_HALF_LIFE: f64 = 60.0;
 /// The largest reserve, in credits. It leaves capacity in the local bucket for the credits of waiting requests.
@@ -52,6 +54,10 @@ pub struct QuotaAccount {
     /// The number of requests that were waiting for a credit when the last report was built.
     needed: u64,
     fails_open: bool,
+    /// In a plan with an overdraft, the seconds of traffic that the node reserves.
+    overdraft_reserve: Option<f64>,
+    /// Whether the quota counts as exhausted only because the leader has listed it.
+    is_listed_as_spent: bool,
     /// The credits that the node has lent itself since the leader's last response.
     loan: u64,
     /// Lent credits that were spent and are not reported yet. The next grant must cover them.
@@ -107,6 +113,8 @@ impl QuotaAccount {
             reserve_max: None,
             needed: 0,
             fails_open,
+            overdraft_reserve: None,
+            is_listed_as_spent: false,
             loan: 0,
             debt: 0,
         }
@@ -123,11 +131,15 @@ impl QuotaAccount {
             self.last_used = now;
         }
         self.record_arrivals(now, arrived);
-        let need = u64::from(self.bucket.waiting());
+        let is_over = now >= self.until || now - self.last_used >= IDLE;
+        // Waiting requests may not have taken the credits that were just granted for them. Those are neither spare nor missing.
+        let held = self.bucket.level(nanos(now));
+        let waiting = u64::from(self.bucket.waiting());
+        let claimed = if is_over { 0 } else { waiting.min(held as u64) };
+        let level = held - claimed as f64;
+        let need = waiting - claimed;
         self.needed = need;
         let reserve = self.reserve_target();
-        let level = self.bucket.level(nanos(now));
-        let is_over = now >= self.until || now - self.last_used >= IDLE;
         let back = if is_over {
             level
         } else if level > 2.0 * reserve + SHORT_RESERVE {
@@ -137,7 +149,9 @@ impl QuotaAccount {
         };
         let back = self.withdraw(now, back);
         self.set_watermark();
-        let is_short = self.reserve_max.is_some() && arrived > 0.0 && level < REFILL_BELOW * reserve;
+        // Each routine report tops up a short reserve, which then needs no batches of its own.
+        let refill_below = if self.overdraft_reserve.is_some() { reserve } else { REFILL_BELOW * reserve };
+        let is_short = self.reserve_max.is_some() && arrived > 0.0 && level < refill_below;
         let is_low = (self.bucket.is_request_pending() || is_short) && !is_over || need > 0;
         let ahead = if is_low { (reserve - level + back as f64).max(0.0) as u64 } else { 0 };
         if self.period != 0 && need + ahead == 0 {
@@ -164,6 +178,19 @@ impl QuotaAccount {
         self.set_watermark();
     }
 
+    /// Sets whether the plan has an overdraft, given the seconds between routine reports. An overdraft replaces the long reserve, which
+    /// a crash would lose.
+    pub fn set_overdraft(&mut self, has_overdraft: bool, report_interval: f64) {
+        self.overdraft_reserve = has_overdraft.then_some(OVERDRAFT_WAIT + report_interval + WINDOW);
+    }
+
+    /// Sets whether the leader's last list shows the quota as spent, for use while the leader does not respond.
+    pub fn set_listed_as_spent(&mut self, is_spent: bool) {
+        if std::mem::replace(&mut self.is_listed_as_spent, is_spent) || is_spent {
+            self.bucket.set_exhausted(is_spent);
+        }
+    }
+
     /// Adds granted credits. If they belong to a new quota period, returns the final report of the previous period.
     pub fn given(&mut self, now: f64, credits: Credits) -> Option<QuotaReport> {
         // Requests admitted before the first grant count towards that grant's period.
@@ -180,6 +207,7 @@ impl QuotaAccount {
         // An empty grant for the reserve alone is not a denial: the leader may still have credits for a waiting request.
         let is_refused = credits.count == 0 && self.needed > 0;
         if is_refused || credits.count > 0 {
+            self.is_listed_as_spent = false;
             self.bucket.set_exhausted(credits.count == 0 && !credits.others_have_some);
         }
         self.bucket.admit_until(0);
@@ -213,6 +241,9 @@ impl QuotaAccount {
     pub fn unanswered(&mut self, now: f64) {
         if self.fails_open {
             self.bucket.admit_until(nanos(now + DENIED_BACKOFF));
+            self.bucket.complete_request(0);
+        } else if self.loan > 0 && self.bucket.level(nanos(now)) > f64::from(self.bucket.waiting()) {
+            // A backoff could outlast the loan, and reject requests after the leader has responded.
             self.bucket.complete_request(0);
         } else {
             self.bucket.complete_request(nanos(now + TIMEOUT_BACKOFF));
@@ -256,18 +287,19 @@ impl QuotaAccount {
     fn reserve_target(&self) -> f64 {
         let per_s = self.per_s.max(self.window_requests / WINDOW);
         let is_steady = self.requests > SHORT_RESERVE || self.requests > 1.0 && self.last_used - self.created >= WINDOW;
-        let credits = match self.reserve_max {
-            Some(most) if is_steady => (per_s.max(self.peak_per_s) * RESERVE).min(most),
-            Some(most) => (per_s * SHORT_RESERVE).min(most),
+        let credits = match self.overdraft_reserve {
+            Some(seconds) => per_s * seconds,
+            None if is_steady && self.reserve_max.is_some() => per_s.max(self.peak_per_s) * RESERVE,
             None => per_s * SHORT_RESERVE,
         };
-        credits.ceil().min(CREDITS_MAX)
+        credits.min(self.reserve_max.unwrap_or(CREDITS_MAX)).ceil().min(CREDITS_MAX)
     }
 
     /// Sets the credit balance below which the node requests more credits from the leader.
     fn set_watermark(&self) {
         if self.reserve_max.is_some() {
-            self.bucket.set_low_watermark(REFILL_BELOW * self.reserve_target());
+            let fraction = self.overdraft_reserve.map_or(REFILL_BELOW, |seconds| OVERDRAFT_WAIT / seconds);
+            self.bucket.set_low_watermark(fraction * self.reserve_target());
         }
     }
 
@@ -313,6 +345,16 @@ mod tests {
         assert_eq!(account.unsettled().map(|report| report.used), Some(2));
         assert_eq!(account.settle(1.0).unwrap(), QuotaReport { used: 2, period: 7, ..QuotaReport::default() });
         assert_eq!(account.settle(1.1), None);
+    }
+
+    #[test]
+    fn credits_for_waiting_requests_are_not_returned_before_they_wake() {
+        let (mut account, bucket) = account();
+        (0..70).for_each(|_| assert_eq!(bucket.take(0).fate, TakeOutcome::Waits));
+        account.settle(0.0);
+        account.limit_reserve(Some(0));
+        account.given(0.0, credits(60, 7, 100.0));
+        assert_eq!(account.settle(0.0).map(|report| (report.back, report.need)), Some((0, 10)));
     }
 
     #[test]
@@ -411,6 +453,17 @@ mod tests {
             let (fewest, highest) = use_steadily(&mut account().0, per_s, 0..1_000, 1_000_000);
             let per_s = f64::from(per_s);
             assert!(fewest >= 600.0 * per_s && highest <= 2_000.0 * per_s, "{per_s}/s: {fewest} to {highest}");
+        }
+    }
+
+    #[test]
+    fn a_key_with_an_overdraft_holds_credits_for_a_few_seconds() {
+        for per_s in [1, 9, 50] {
+            let mut account = account().0;
+            account.set_overdraft(true, 1.0);
+            let (fewest, highest) = use_steadily(&mut account, per_s, 0..100, 1_000_000);
+            let per_s = f64::from(per_s);
+            assert!(fewest >= 3.0 * per_s && highest <= 10.0 * per_s, "{per_s}/s: {fewest} to {highest}");
         }
     }
 

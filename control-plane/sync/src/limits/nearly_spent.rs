@@ -1,4 +1,5 @@
 //! The leader's set of nearly spent quotas. Data nodes store it, and give those keys no overdraft when they lose the leader.
+//! They also use it to report a spent quota as such, so it includes the spent quotas of plans without an overdraft.
 //!
 //! The set derives from the replicated state. A usage report updates its own keys at once, and a scan finds all other changes. A digest
 //! of the set is its version, so a data node needs no new copy from a new leader.
@@ -42,6 +43,14 @@ const SCAN_PAUSE_FACTOR: u32 = 50;
 /// The IDs of a plan and of a key.
 pub(super) type PlanKey = (String, String);
 
+/// The entry of a nearly spent quota.
+#[derive(Debug, Clone, Copy, Default, PartialEq, Eq, Hash)]
+struct Listing {
+    /// The first day of the quota's next period.
+    until_day: u32,
+    is_spent: bool,
+}
+
 #[derive(Default)]
 pub(super) struct NearlySpent(Mutex<State>);
 
@@ -49,8 +58,8 @@ pub(super) struct NearlySpent(Mutex<State>);
 struct State {
     /// The term in which the set was last scanned completely.
     term: Option<u64>,
-    until_days: HashMap<PlanKey, u32>,
-    /// The number of callers in `until_days`.
+    listings: HashMap<PlanKey, Listing>,
+    /// The number of callers in `listings`.
     callers: usize,
     digest: u64,
     /// The latest changes, each with the digest before it.
@@ -59,36 +68,36 @@ struct State {
 
 impl State {
     /// Calls `set`, but lists a caller only if no entry covers its whole plan. Between scans, the callers may reach twice their maximum.
-    fn set_within_limit(&mut self, key: &PlanKey, mut until_day: u32) {
-        if until_day != 0 && is_caller_id(&key.1) {
+    fn set_within_limit(&mut self, key: &PlanKey, mut listing: Option<Listing>) {
+        if let Some(Listing { until_day, .. }) = listing.filter(|_| is_caller_id(&key.1)) {
             let all = all_callers(&key.0);
-            if self.callers >= 2 * CALLERS_MAX || self.until_days.contains_key(&all) {
-                self.set(&all, until_day);
-                until_day = 0;
+            if self.callers >= 2 * CALLERS_MAX || self.listings.contains_key(&all) {
+                self.set(&all, Some(Listing { until_day, is_spent: false }));
+                listing = None;
             }
         }
-        self.set(key, until_day);
+        self.set(key, listing);
     }
 
-    /// Sets the end of the period in which a key is nearly spent; 0 if it is not.
-    fn set(&mut self, key: &PlanKey, until_day: u32) {
-        let before = self.until_days.get(key).copied().unwrap_or(0);
-        if before == until_day {
+    /// Sets or removes a key's entry.
+    fn set(&mut self, key: &PlanKey, listing: Option<Listing>) {
+        let before = self.listings.get(key).copied();
+        if before == listing {
             return;
         }
-        match until_day {
-            0 => self.until_days.remove(key),
-            _ => self.until_days.insert(key.clone(), until_day),
+        match listing {
+            None => self.listings.remove(key),
+            Some(listing) => self.listings.insert(key.clone(), listing),
         };
         if is_caller_id(&key.1) {
-            self.callers = self.callers + usize::from(until_day != 0) - usize::from(before != 0);
+            self.callers = self.callers + usize::from(listing.is_some()) - usize::from(before.is_some());
         }
         if self.changes.len() == CHANGES_MAX {
             self.changes.pop_front();
         }
-        self.changes.push_back((self.digest, entry(key, until_day)));
-        for day in [before, until_day].into_iter().filter(|day| *day != 0) {
-            self.digest ^= BuildHasherDefault::<DefaultHasher>::default().hash_one((key, day));
+        self.changes.push_back((self.digest, entry(key, listing)));
+        for listing in [before, listing].into_iter().flatten() {
+            self.digest ^= BuildHasherDefault::<DefaultHasher>::default().hash_one((key, listing));
         }
     }
 }
@@ -97,8 +106,9 @@ fn all_callers(plan_id: &str) -> PlanKey {
     (plan_id.to_owned(), ALL_CALLERS.to_owned())
 }
 
-fn entry((plan_id, key_id): &PlanKey, until_day: u32) -> NearlySpentKey {
-    NearlySpentKey { plan_id: plan_id.clone(), key_id: key_id.clone(), until_day, is_spent: false }
+fn entry((plan_id, key_id): &PlanKey, listing: Option<Listing>) -> NearlySpentKey {
+    let Listing { until_day, is_spent } = listing.unwrap_or_default();
+    NearlySpentKey { plan_id: plan_id.clone(), key_id: key_id.clone(), until_day, is_spent }
 }
 
 impl NearlySpent {
@@ -119,7 +129,7 @@ impl NearlySpent {
         let first = state.changes.iter().rposition(|(before, _)| Some(*before) == known);
         let keys = match first {
             Some(first) => state.changes.range(first..).map(|(_, change)| change.clone()).collect(),
-            None => state.until_days.iter().map(|(key, until_day)| entry(key, *until_day)).collect(),
+            None => state.listings.iter().map(|(key, listing)| entry(key, Some(*listing))).collect(),
         };
         Some(NearlySpentQuotas { digest: state.digest, is_complete: first.is_none(), keys })
     }
@@ -127,34 +137,40 @@ impl NearlySpent {
     /// Updates one key. The state is read under the lock, so an older reading never replaces a newer one.
     pub(super) fn refresh<S: Proposer>(&self, source: &S, key: &PlanKey, day: u32, processes: &UsageProcesses) {
         let (mut state, view) = (self.state(), source.view());
-        let quota =
-            quota_with_overdraft(&view, &key.0, day).filter(|quota| is_nearly_spent(&view, key, quota, processes));
-        state.set_within_limit(key, quota.map_or(0, |quota| quota.until_day));
+        let listing = PlanQuota::read(&view, &key.0, day).and_then(|plan| plan.listing(&view, key, processes));
+        state.set_within_limit(key, listing);
     }
 
     fn scan<S: Proposer>(&self, source: &S, term: u64, day: u32, processes: &UsageProcesses) {
         let (view, mut found, mut capacity) = (source.view(), HashSet::new(), CALLERS_MAX);
-        for (plan, _) in view.list::<&str>(Table::Plan, &[], None, usize::MAX - 1).items {
-            let plan_id = plan.concat();
-            let Some(quota) = quota_with_overdraft(&view, &plan_id, day) else { continue };
+        let plan_ids =
+            view.list::<&str>(Table::Plan, &[], None, usize::MAX - 1).items.into_iter().map(|(key, _)| key.concat());
+        let mut plans: Vec<_> =
+            plan_ids.filter_map(|plan_id| Some((PlanQuota::read(&view, &plan_id, day)?, plan_id))).collect();
+        // The capacity goes first to the plans whose callers would otherwise lose their overdraft.
+        plans.sort_by_key(|(plan, _)| !plan.has_overdraft);
+        for (plan, plan_id) in plans {
             let keys = view
-                .keys_in_period(&plan_id, &quota, None, usize::MAX)
+                .keys_in_period(&plan_id, &plan.quota, None, usize::MAX)
                 .into_iter()
                 .map(|key_id| (plan_id.clone(), key_id));
-            let (mut callers, keys): (Vec<PlanKey>, Vec<PlanKey>) =
-                keys.filter(|key| is_nearly_spent(&view, key, &quota, processes)).partition(|key| is_caller_id(&key.1));
+            let listed = keys.filter_map(|key| plan.listing(&view, &key, processes).map(|listing| (key, listing)));
+            let (mut callers, keys): (Vec<_>, Vec<_>) = listed.partition(|(key, _)| is_caller_id(&key.1));
             match capacity.checked_sub(callers.len()) {
                 Some(left) => capacity = left,
-                None => callers = vec![all_callers(&plan_id)],
+                None => {
+                    callers =
+                        vec![(all_callers(&plan_id), Listing { until_day: plan.quota.until_day, is_spent: false })]
+                }
             }
-            found.extend(keys.into_iter().chain(callers).map(|key| (key, quota.until_day)));
+            found.extend(keys.into_iter().chain(callers));
         }
-        let known: HashSet<_> = self.state().until_days.clone().into_iter().collect();
+        let known: HashSet<_> = self.state().listings.clone().into_iter().collect();
         // The entries for whole plans come first, because they decide whether single callers are listed.
-        let outdated = known.difference(&found).map(|(key, _)| (key, 0));
-        let missing = found.difference(&known).map(|(key, until_day)| (key, *until_day));
-        for (key, until_day) in outdated.chain(missing).filter(|(key, _)| key.1 == ALL_CALLERS) {
-            self.state().set(key, until_day);
+        let outdated = known.difference(&found).map(|(key, _)| (key, None));
+        let missing = found.difference(&known).map(|(key, listing)| (key, Some(*listing)));
+        for (key, listing) in outdated.chain(missing).filter(|(key, _)| key.1 == ALL_CALLERS) {
+            self.state().set(key, listing);
         }
         for (key, _) in known.symmetric_difference(&found).filter(|(key, _)| key.1 != ALL_CALLERS) {
             self.refresh(source, key, day, processes);
@@ -163,19 +179,31 @@ impl NearlySpent {
     }
 }
 
-fn quota_with_overdraft<T: Tables>(view: &View<T>, plan_id: &str, day: u32) -> Option<Quota> {
-    let stored = view.get(Table::Plan, &[plan_id])?;
-    let plan = UsagePlan::decode(stored.bytes).ok().filter(allows_overdraft)?;
-    quota_on(&plan.quota?, day, stored.version)
+/// The current quota of a plan.
+struct PlanQuota {
+    quota: Quota,
+    has_overdraft: bool,
 }
 
-fn is_nearly_spent<T: Tables>(
-    view: &View<T>,
-    (plan_id, key_id): &PlanKey,
-    quota: &Quota,
-    processes: &UsageProcesses,
-) -> bool {
-    view.left(plan_id, key_id, quota, processes) <= quota.limit / LEFT_DIVISOR
+impl PlanQuota {
+    fn read<T: Tables>(view: &View<T>, plan_id: &str, day: u32) -> Option<Self> {
+        let stored = view.get(Table::Plan, &[plan_id])?;
+        let plan = UsagePlan::decode(stored.bytes).ok()?;
+        let quota = quota_on(plan.quota.as_ref()?, day, stored.version)?;
+        Some(Self { quota, has_overdraft: allows_overdraft(&plan) })
+    }
+
+    /// Returns a key's entry, or `None` if it has too much left to need one.
+    fn listing<T: Tables>(
+        &self,
+        view: &View<T>,
+        (plan_id, key_id): &PlanKey,
+        processes: &UsageProcesses,
+    ) -> Option<Listing> {
+        let left = view.left(plan_id, key_id, &self.quota, processes);
+        let threshold = if self.has_overdraft { self.quota.limit / LEFT_DIVISOR } else { 0 };
+        (left <= threshold).then_some(Listing { until_day: self.quota.until_day, is_spent: left == 0 })
+    }
 }
 
 /// Scans the quotas while this node is the leader. The future can be dropped at any time.
@@ -208,6 +236,8 @@ pub(super) async fn scan_while_leader<S: Proposer>(server: LimitServer<S>) {
 mod tests {
     use super::*;
 
+    const LISTED: Option<Listing> = Some(Listing { until_day: 9, is_spent: false });
+
     fn key(number: usize) -> PlanKey {
         ("plan".to_owned(), number.to_string())
     }
@@ -216,11 +246,11 @@ mod tests {
     fn a_flood_of_callers_becomes_one_entry_for_their_plan() {
         let mut state = State::default();
         for number in 0..3 * CALLERS_MAX {
-            state.set_within_limit(&("plan".to_owned(), format!("caller-{number}")), 9);
+            state.set_within_limit(&("plan".to_owned(), format!("caller-{number}")), LISTED);
         }
-        state.set_within_limit(&key(0), 9);
-        assert_eq!(state.until_days.len(), 2 * CALLERS_MAX + 2);
-        assert_eq!((state.until_days[&all_callers("plan")], state.until_days[&key(0)]), (9, 9));
+        state.set_within_limit(&key(0), LISTED);
+        assert_eq!(state.listings.len(), 2 * CALLERS_MAX + 2);
+        assert_eq!([all_callers("plan"), key(0)].map(|key| state.listings.get(&key).copied()), [LISTED; 2]);
     }
 
     #[test]
@@ -228,16 +258,16 @@ mod tests {
         let [first, second] =
             [1, 2].map(|term| NearlySpent(Mutex::new(State { term: Some(term), ..State::default() })));
         assert_eq!(first.since(2, None), None, "not scanned in that term");
-        first.state().set(&key(0), 9);
+        first.state().set(&key(0), LISTED);
         let known = first.since(1, None).unwrap();
-        assert!(known.is_complete && known.keys == [entry(&key(0), 9)]);
-        first.state().set(&key(1), 9);
-        first.state().set(&key(0), 0);
+        assert!(known.is_complete && known.keys == [entry(&key(0), LISTED)]);
+        first.state().set(&key(1), LISTED);
+        first.state().set(&key(0), None);
         let changes = first.since(1, Some(known.digest)).unwrap();
-        assert!(!changes.is_complete && changes.keys == [entry(&key(1), 9), entry(&key(0), 0)]);
-        second.state().set(&key(1), 9);
+        assert!(!changes.is_complete && changes.keys == [entry(&key(1), LISTED), entry(&key(0), None)]);
+        second.state().set(&key(1), LISTED);
         assert_eq!(second.since(2, Some(changes.digest)), None);
-        (2..CHANGES_MAX + 3).for_each(|number| second.state().set(&key(number), 9));
+        (2..CHANGES_MAX + 3).for_each(|number| second.state().set(&key(number), LISTED));
         assert!(second.since(2, Some(changes.digest)).unwrap().is_complete);
     }
 }

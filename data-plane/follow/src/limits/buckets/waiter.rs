@@ -14,8 +14,8 @@ use crate::limits::ELECTION_MAX;
 
 /// The longest that a request waits for a rate limit token. It is a safety net that outlasts two consecutive calls to the leader.
 const TOKEN_TIMEOUT: Duration = Duration::from_millis((REQUEST_TIMEOUT_MAX * 2.5 * 1e3) as u64);
-/// The longest wait for a quota credit, which allows for a leader election.
-const CREDIT_TIMEOUT: Duration = ELECTION_MAX.saturating_add(Duration::from_millis(500));
+/// The longest wait for a quota credit. It is a safety net that outlasts the batch in flight and the one that requests the credit.
+const CREDIT_TIMEOUT: Duration = ELECTION_MAX.saturating_add(Duration::from_millis(500)).saturating_mul(2);
 
 /// A request's pending wait for a token or a quota credit. Dropping it cancels the wait.
 #[derive(Debug)]

@@ -23,7 +23,7 @@ use super::{
 };
 use crate::{
     leader_call::call_leader,
-    limits::{LimitTransport, buckets::registry::BucketEntry},
+    limits::{ELECTION_MAX, LimitTransport, buckets::registry::BucketEntry},
     threads::ThreadMode,
 };
 
@@ -213,8 +213,12 @@ impl<T: LimitTransport> UsageReporter<T> {
                 settled = &mut call => return settled,
                 Some(handle) = refills.recv() => tracker.request_refill(tracker.now(), handle),
                 _ = waiter_checks.tick() => {
-                    tracker.serve_overdrafts(tracker.now(), pending.iter());
-                    tracker.handle_timeout(tracker.now(), tracker.now() - sent_at);
+                    let silence = tracker.now() - sent_at;
+                    // The leader reserves nothing for overdrafts, so a mere election or pause must not start one.
+                    if silence >= ELECTION_MAX.as_secs_f64() {
+                        tracker.serve_overdrafts(tracker.now(), pending.iter());
+                    }
+                    tracker.handle_timeout(tracker.now(), silence);
                 }
                 _ = saves.tick() => file.save(|| sequence.batches(pending, &tracker.unsettled(tracker.now()))),
             }

@@ -26,8 +26,8 @@ const SAVE_INTERVAL: Duration = Duration::from_secs(1);
 pub(crate) struct NearlySpent {
     /// The leader's digest of the set, or `None` if the set is unknown.
     pub(crate) digest: Option<u64>,
-    /// The first day of the next period, by plan and key.
-    until_days: HashMap<(String, String), u32>,
+    /// The first day of the next period, and whether nothing is left, by plan and key.
+    listings: HashMap<(String, String), (u32, bool)>,
 }
 
 impl NearlySpent {
@@ -44,12 +44,12 @@ impl NearlySpent {
 
     pub(crate) fn apply(&mut self, message: NearlySpentQuotas) {
         if message.is_complete {
-            self.until_days = HashMap::new();
+            self.listings = HashMap::new();
         }
-        for NearlySpentKey { plan_id, key_id, until_day, .. } in message.keys {
+        for NearlySpentKey { plan_id, key_id, until_day, is_spent } in message.keys {
             match until_day {
-                0 => self.until_days.remove(&(plan_id, key_id)),
-                _ => self.until_days.insert((plan_id, key_id), until_day),
+                0 => self.listings.remove(&(plan_id, key_id)),
+                _ => self.listings.insert((plan_id, key_id), (until_day, is_spent)),
             };
         }
         self.digest = Some(message.digest);
@@ -57,19 +57,24 @@ impl NearlySpent {
 
     /// Returns whether a key of a plan is known to have more than a fifth of its quota left on `day`.
     pub(super) fn has_plenty(&self, plan_and_key: &(String, String), day: u32) -> bool {
-        let is_listed = |key: &(String, String)| self.until_days.get(key).is_some_and(|until_day| *until_day > day);
+        let is_listed = |key: &(String, String)| self.listings.get(key).is_some_and(|(until_day, _)| *until_day > day);
         let (plan_id, key_id) = plan_and_key;
         let is_nearly_spent =
             is_listed(plan_and_key) || (is_caller_id(key_id) && is_listed(&(plan_id.clone(), ALL_CALLERS.to_owned())));
         self.digest.is_some() && !is_nearly_spent
     }
 
+    /// Returns whether a key of a plan is known to have nothing left on `day`.
+    pub(super) fn is_spent(&self, plan_and_key: &(String, String), day: u32) -> bool {
+        self.listings.get(plan_and_key).is_some_and(|(until_day, is_spent)| *is_spent && *until_day > day)
+    }
+
     fn encode(&self) -> Vec<u8> {
-        let keys = self.until_days.iter().map(|((plan_id, key_id), until_day)| NearlySpentKey {
+        let keys = self.listings.iter().map(|((plan_id, key_id), (until_day, is_spent))| NearlySpentKey {
             plan_id: plan_id.clone(),
             key_id: key_id.clone(),
             until_day: *until_day,
-            is_spent: false,
+            is_spent: *is_spent,
         });
         NearlySpentQuotas { digest: self.digest.unwrap_or_default(), is_complete: true, keys: keys.collect() }
             .encode_to_vec()

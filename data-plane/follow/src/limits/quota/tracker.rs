@@ -155,20 +155,24 @@ impl UsageTracker {
 
     /// Lends a key what remains of its overdraft, if the leader is late.
     fn lend(&mut self, now: f64, id: ThrottleId) -> Option<()> {
+        let today = self.today();
         let (unconfirmed, key) = (self.unconfirmed.as_ref()?, self.keys.get_mut(&id)?);
         let BucketKind::Credits { plan_id, subject, .. } = &key.handle.kind else { return None };
         let names = (plan_id.to_string(), subject.id());
         let overdraft = self.quotas.overdraft(plan_id, self.buckets.nodes.load(Relaxed));
-        let today = match self.day.0 {
-            0 => (SystemTime::UNIX_EPOCH.elapsed().unwrap_or_default().as_secs_f64() / DAY) as u32,
-            day => day,
-        };
         (overdraft > 0 && self.nearly_spent.borrow().has_plenty(&names, today)).then_some(())?;
         let (is_lent, last) = key.account.lend(now, overdraft.saturating_sub(*unconfirmed.get(&names).unwrap_or(&0)));
         self.final_reports.extend(last.and_then(|last| key.usage(&last, self.day.0.saturating_sub(1))));
         is_lent.then(|| key.handle.retry.notify_waiters())?;
         self.lent.insert(id);
         Some(())
+    }
+
+    fn today(&self) -> u32 {
+        match self.day.0 {
+            0 => (SystemTime::UNIX_EPOCH.elapsed().unwrap_or_default().as_secs_f64() / DAY) as u32,
+            day => day,
+        }
     }
 
     /// Takes back all loans, and has the next batch report what was spent of them.
@@ -258,7 +262,11 @@ impl UsageTracker {
     /// Builds one API key's usage report for the leader. The returned flag is true if the report requests quota credits. Stops tracking an
     /// idle key.
     fn report_key(&mut self, now: f64, id: ThrottleId) -> Option<(Usage, bool)> {
+        let report_interval = self.report_interval().as_secs_f64();
         let key = self.keys.get_mut(&id)?;
+        if let BucketKind::Credits { plan_id, .. } = &key.handle.kind {
+            key.account.set_overdraft(self.quotas.overdraft(plan_id, 1) > 0, report_interval);
+        }
         let mut report = key.account.settle(now);
         if report.is_none() && key.account.is_idle(now) {
             let TrackedQuota { handle, account } = key;
@@ -337,12 +345,17 @@ impl UsageTracker {
     }
 
     /// Handles `silence` seconds without a response from the leader. Waiting requests are admitted if their quota fails open; the others
-    /// are rejected once [`ELECTION_MAX`] has passed.
+    /// are rejected if it is known to be spent, or once [`ELECTION_MAX`] has passed.
     pub(super) fn handle_timeout(&mut self, now: f64, silence: f64) {
         self.end_day(now);
         let is_election = silence < ELECTION_MAX.as_secs_f64();
+        let today = self.today();
         for id in self.in_flight.iter().chain(&self.urgent) {
-            if let Some(key) = self.keys.get_mut(id).filter(|key| !is_election || key.admits_alone()) {
+            let Some(key) = self.keys.get_mut(id) else { continue };
+            let BucketKind::Credits { plan_id, subject, admits_alone } = &key.handle.kind else { continue };
+            let is_spent = self.nearly_spent.borrow().is_spent(&(plan_id.to_string(), subject.id()), today);
+            key.account.set_listed_as_spent(is_spent);
+            if !is_election || *admits_alone || is_spent {
                 key.account.unanswered(now);
                 key.handle.retry.notify_waiters();
             }
@@ -360,10 +373,6 @@ impl TrackedQuota {
                 snapshot.plan(plan_id).is_some_and(|plan| plan.caller_usage(caller).id == self.handle.id)
             }
         }
-    }
-
-    fn admits_alone(&self) -> bool {
-        matches!(self.handle.kind, BucketKind::Credits { admits_alone: true, .. })
     }
 
     fn usage(&self, report: &QuotaReport, day: u32) -> Option<Usage> {
