@@ -150,7 +150,10 @@ enum NodeState {
 impl NodeState {
     fn observe(sessions: &dyn Sessions, node_id: &str) -> Self {
         let line = sessions.nodes().into_iter().find(|line| line.id == node_id);
+        // Without a date, the presence is not a record, and the node may only be reconnecting.
+        let is_missing = line.as_ref().is_some_and(|line| line.presence == "missing" && line.presence_since_ms > 0);
         match line.as_ref().map_or("gone", |line| line.state.as_str()) {
+            "gone" if is_missing => Self::Disconnected,
             "gone" if sessions.here().is_some_and(|connected| !connected.contains(node_id)) => Self::Disconnected,
             "gone" => Self::Unknown,
             "draining" => Self::Draining,
