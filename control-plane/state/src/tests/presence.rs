@@ -27,7 +27,7 @@ fn record(nodes: &[(&str, State)]) -> Kind {
 #[test]
 fn only_the_leaders_record_changes_which_nodes_serve() {
     let mut cluster = Cluster::founded();
-    done(cluster.apply(put("old")));
+    done(cluster.apply(Kind::PutNode(PutNode { stamp: None, node: Some(node("old", "data", 0)) })));
     assert_eq!(code(cluster.apply(record(&[("old", State::Serving)]))), Code::Level);
     assert_eq!(cluster.view().serving_data_nodes(), None);
 
