@@ -9,7 +9,7 @@ use sluice_proto::{
     model::Ownership,
     raft::{
         AuditCall, Change, Command, PutNode, PutRow, RowChange, RowRef, Settlement, Table, UpdateKeys, UseJoinToken,
-        command::Kind, row_change, update_keys,
+        command::Kind, row_change, update_keys::Step,
     },
 };
 
@@ -21,7 +21,13 @@ use crate::{
 /// Returns the minimum cluster feature level that `command` requires. For an unknown command, returns a level higher than this release
 /// supports.
 pub fn level_of(command: &Command) -> u32 {
-    let fields = if has_third_level_field(command) { level::THIRD } else { level::FIRST };
+    let fields = if has_fifth_level_field(command) {
+        level::FIFTH
+    } else if has_third_level_field(command) {
+        level::THIRD
+    } else {
+        level::FIRST
+    };
     level_of_kind(command).max(fields)
 }
 
@@ -40,6 +46,21 @@ fn has_third_level_field(command: &Command) -> bool {
         _ => false,
     };
     in_body || stamp_ref(command).is_some_and(|stamp| has_team(stamp.audit.as_ref()))
+}
+
+/// Returns whether an older command carries a field of level 5.
+fn has_fifth_level_field(command: &Command) -> bool {
+    match &command.kind {
+        Some(
+            Kind::PutNode(PutNode { node, .. })
+            | Kind::UseJoinToken(UseJoinToken { node, .. })
+            | Kind::UpdateKeys(UpdateKeys { step: Some(Step::Rejoin(UseJoinToken { node, .. })), .. }),
+        ) => node.as_ref().is_some_and(|node| node.presence.is_some()),
+        Some(Kind::UpdateKeys(UpdateKeys { step: Some(Step::SetAuthority(set)), .. })) => {
+            set.expected.iter().chain(&set.rotation).any(|rotation| !rotation.cross_certificate_pems.is_empty())
+        }
+        _ => false,
+    }
 }
 
 fn level_of_kind(command: &Command) -> u32 {
@@ -77,17 +98,11 @@ fn level_of_kind(command: &Command) -> u32 {
             | Kind::SettleUsage(_)
             | Kind::GrantUsage(_),
         ) => level::FIRST,
-        Some(Kind::UpdateKeys(update)) if has_cross_certificates(update) => level::FIFTH,
         Some(Kind::ResetTime(_) | Kind::UpdateKeys(_)) => level::THIRD,
         Some(Kind::RecordPresence(_)) => level::FIFTH,
         Some(Kind::Probe(_)) => level::NEXT,
         None => LEVEL + 1,
     }
-}
-
-fn has_cross_certificates(update: &UpdateKeys) -> bool {
-    let Some(update_keys::Step::SetAuthority(set)) = &update.step else { return false };
-    set.rotation.as_ref().is_some_and(|rotation| !rotation.cross_certificate_pems.is_empty())
 }
 
 fn has_caller_fields(settlement: &Settlement) -> bool {
