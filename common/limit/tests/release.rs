@@ -1,4 +1,4 @@
-//! Checks that the leader releases an idle node's allocation even if messages are lost.
+//! Checks that the leader settles a node's allocation, and releases it even if messages are lost.
 
 use std::sync::Arc;
 
@@ -86,6 +86,16 @@ fn a_lost_grant_is_released_after_a_reconnect() {
     let report = pair.lease_state.inventory(0.5).unwrap();
     pair.deliver(0.5, &report);
     assert!(pair.holds_nothing());
+}
+
+#[test]
+fn refill_beyond_a_lease_is_charged() {
+    let mut pair = Pair::new();
+    let report = Report { demand: 1.0, ..pair.lease_state.inventory(0.0).unwrap() };
+    pair.deliver(0.0, &report);
+    // The node's clock runs fast, for example.
+    pair.deliver(0.1, &Report { dripped: 7.0, ..report });
+    assert_eq!(pair.allocator.holdings(&pair.rule, &pair.sessions).0, 93.0);
 }
 
 #[test]
