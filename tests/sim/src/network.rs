@@ -170,7 +170,7 @@ impl Network {
         self.ways().contains(&(from, to))
     }
 
-    /// Simulates sending one message, and returns when it arrives. Never returns if the message is lost silently.
+    /// Simulates sending one message, and returns when it arrives. May hang for as long as a partition lasts.
     ///
     /// # Errors
     /// `Broken` if the connection is reset.
@@ -180,14 +180,22 @@ impl Network {
                 sleep(after).await;
                 self.flowing(from, to).await;
                 // A new partition also drops messages in flight.
-                if self.is_cut(from, to) { std::future::pending().await } else { Ok(()) }
+                if self.is_cut(from, to) { self.hang(from, to).await } else { Ok(()) }
             }
             Fate::Breaks(after) => {
                 sleep(after).await;
                 Err(NoAnswer::Broken)
             }
-            Fate::Hangs => std::future::pending().await,
+            Fate::Hangs => self.hang(from, to).await,
         }
+    }
+
+    /// Waits until a partition ends, and then resets the connection.
+    async fn hang(&self, from: Party, to: Party) -> Result<(), NoAnswer> {
+        while self.is_cut(from, to) {
+            sleep(RETRANSMISSION).await;
+        }
+        Err(NoAnswer::Broken)
     }
 
     fn fate(&self, dice: &Dice, from: Party, to: Party) -> Fate {

@@ -155,6 +155,8 @@ async fn start_cluster(
             join(world, &node).await?;
         }
         node.start()?;
+        // Spread the nodes' timers over a report interval.
+        sleep(Duration::from_millis(100 / circumstances.data_nodes)).await;
     }
     sleep(WARM_UP).await;
     Ok(controls)

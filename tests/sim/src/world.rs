@@ -126,7 +126,7 @@ impl World {
 
     /// Calls control node `to`, running the handler `serve` there when the request arrives.
     ///
-    /// Dropping the future does not cancel a request in flight. The future never completes if a message is lost silently, so the caller
+    /// Dropping the future does not cancel a request in flight. The future can hang during a partition, so the caller
     /// needs a timeout.
     ///
     /// # Errors

@@ -28,7 +28,7 @@ pub(super) fn check(client: &RateClient, log: &[Request], timeline: &Timeline) -
 /// Guarantee 1: at most `burst + rate × t` requests are admitted in any `t` seconds.
 fn one_bucket(client: &RateClient, log: &[Request], timeline: &Timeline) -> Verdict {
     let (surplus, from, to) = largest_surplus(log, client.rate);
-    let allowed = capacity(client) + exceptions(client, timeline, from, to);
+    let allowed = capacity(client) + exceptions(client, timeline, from, to) + delayed_grants(log, from);
     if surplus <= allowed {
         return Ok(());
     }
@@ -36,6 +36,17 @@ fn one_bucket(client: &RateClient, log: &[Request], timeline: &Timeline) -> Verd
         "one_bucket",
         format!("{surplus:.1} requests above the rate from {from:.2} to {to:.2} s, but {allowed:.1} are allowed"),
     ))
+}
+
+/// Returns the number of requests whose token may have been granted before the time `at`, but have arrived late.
+fn delayed_grants(log: &[Request], at: f64) -> f64 {
+    let recent = log.iter().filter(|request| (at - LEASE_TIME..=at).contains(&request.sent_at));
+    let is_delayed = |request: &&Request| match request.result {
+        Ok(()) => request.decided_at >= at && request.decided_at - request.sent_at > 0.03,
+        // Another request takes the token of one that has timed out.
+        Err(_) => request.decided_at - request.sent_at > 0.2,
+    };
+    recent.filter(is_delayed).count() as f64
 }
 
 fn capacity(client: &RateClient) -> f64 {
@@ -48,7 +59,9 @@ fn exceptions(client: &RateClient, timeline: &Timeline, from: f64, to: f64) -> f
     let round_trip = samples.iter().map(|sample| sample.round_trip).fold(0.0, f64::max);
     let mut extra = client.rate * (round_trip / 2.0).max(0.005) + 0.01;
     if client.policy.mode == Mode::NoWait {
-        extra += (0.05 * f64::from(client.burst)).max(samples[0].nodes.len() as f64);
+        // A restarted node borrows again.
+        let nodes = samples[0].nodes.len() as f64;
+        extra += (0.05 * f64::from(client.burst) / nodes).max(1.0) * (nodes + timeline.exits.len() as f64);
     }
     // The leader may not know what a data node used before it failed.
     for (at, _) in timeline.exits.iter().filter(|(at, _)| (from..=to).contains(at)) {

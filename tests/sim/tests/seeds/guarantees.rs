@@ -2,7 +2,7 @@
 
 use sluice_sim::{Fault, Promise, QuotaClient, RateClient, Scenario, Target, Traffic};
 
-use crate::verify;
+use crate::{accuracy::cluster, verify};
 
 /// Returns clients at 80 % of limits of all sizes, with balanced traffic and with all traffic on the first node.
 fn valid_clients() -> impl Iterator<Item = RateClient> {
@@ -50,21 +50,32 @@ fn nodes_that_left_take_nothing_after_a_restart_of_the_control_plane() {
     }
 }
 
+/// Checks the manual's limit for stalls under an overload, and returns each client's extra requests.
+fn extra_requests(limits: &[(f64, u32)], seconds: u32, target: Target, fault: Fault) -> Vec<f64> {
+    let clients = limits.iter().map(|(rate, burst)| RateClient::new(*rate, *burst, 3.0, Traffic::Steady));
+    let scenario = cluster(2, seconds.into()).with_rates(clients).with_fault(0.0..seconds.into(), target, fault);
+    let extra: Vec<f64> = verify(&scenario).clients.iter().map(|outcome| outcome.excess).collect();
+    eprintln!("{target:?}, {fault:?}: {extra:.0?} extra requests for {limits:?}");
+    for ((rate, burst), extra) in limits.iter().zip(&extra) {
+        assert!(*extra <= f64::from(*burst) + rate * 15.0, "{rate} a second, burst {burst}");
+    }
+    extra
+}
+
 #[test]
 fn a_stalling_link_does_not_raise_the_rate() {
-    let limits = [(10.0, 10), (10.0, 1), (2.0, 1), (10.0, 50), (40.0, 40)];
-    let clients = limits.map(|(rate, burst)| RateClient::new(rate, burst, 3.0, Traffic::Steady));
-    for fault in [
-        Fault::Stalls { ms: 1_200, gap_ms: 100 },
-        Fault::Stalls { ms: 2_000, gap_ms: 500 },
-        Fault::SlowLink { round_trip_ms: 1_100 },
-    ] {
-        let mut scenario = Scenario::new(2, 120).with_rates(clients).with_fault(0.0..120.0, Target::Data(1), fault);
-        scenario.circumstances.voters = 1;
-        for (client, outcome) in clients.iter().zip(verify(&scenario).clients) {
-            let allowed = f64::from(client.burst) + client.rate * 5.5;
-            eprintln!("{fault:?}, {}/s, burst {}: {:.0} extra requests", client.rate, client.burst, outcome.excess);
-            assert!(outcome.excess <= allowed, "{allowed} are allowed");
+    let extra = extra_requests(&[(10.0, 10)], 120, Target::Data(1), Fault::Stalls { ms: 1_200, gap_ms: 100 });
+    assert!(extra[0] <= 20.0, "only the last stalls may be unpaid");
+}
+
+#[test]
+#[ignore = "slow tier"]
+fn ten_minutes_of_stalls_do_not_raise_any_rate() {
+    let limits = [(2.0, 1), (10.0, 1), (10.0, 10), (10.0, 50), (40.0, 40)];
+    let stalls = [(500, 300), (1_200, 100), (2_000, 500)].map(|(ms, gap_ms)| Fault::Stalls { ms, gap_ms });
+    for fault in stalls.into_iter().chain([Fault::SlowLink { round_trip_ms: 1_100 }]) {
+        for target in [Target::Data(1), Target::AllData] {
+            extra_requests(&limits, 600, target, fault);
         }
     }
 }

@@ -3,8 +3,10 @@
 
 #![expect(clippy::unwrap_used, reason = "a test fails by panicking")]
 
+mod accuracy;
 mod guarantees;
 mod mutations;
+mod outages;
 mod processes;
 mod slow_links;
 
