@@ -25,6 +25,9 @@ use crate::{connections::ConnectionRouter, members::Members};
 
 /// The interval between registration calls to the leader.
 const REGISTER_EVERY: Duration = Duration::from_secs(1);
+/// The least time between two keepalives that count as responses. An idle node's are a second apart, so with a whole second, one that
+/// is slightly early would not count.
+const COUNTED_INTERVAL_MIN: Duration = Duration::from_millis(900);
 /// How long a stopping node waits for the call in flight, and then for its deregistration.
 const SHUTDOWN_TIMEOUT: Duration = Duration::from_secs(1);
 /// The most of a call's duration for which the node assumes that it stayed listed. The leader expires a node after 4 s.
@@ -82,9 +85,7 @@ impl Registration {
         let Some((digest, heard)) = &mut self.known else { return };
         let mut counted = Instant::now();
         while self.keepalive.confirm(*digest).await {
-            // The router counts the responses as one per second.
-            if counted.elapsed() >= REGISTER_EVERY {
-                counted = Instant::now();
+            if counts_as_response(&mut counted, Instant::now()) {
                 self.connections.update(None);
             }
         }
@@ -158,6 +159,15 @@ impl Registration {
     }
 }
 
+/// Returns whether to report a confirmed keepalive to the router, which expects about one response per second.
+fn counts_as_response(last_counted: &mut Instant, now: Instant) -> bool {
+    let is_due = now.duration_since(*last_counted) >= COUNTED_INTERVAL_MIN;
+    if is_due {
+        *last_counted = now;
+    }
+    is_due
+}
+
 /// Updates `list` from the leader's response, which contains either all data nodes or only the changes.
 fn update_list(list: &mut BTreeMap<String, DataNode>, Registered { nodes, remote_nodes, changes, .. }: Registered) {
     if changes.is_empty() {
@@ -183,6 +193,17 @@ mod tests {
             ..DataNode::default()
         };
         entries.iter().map(node).collect()
+    }
+
+    #[test]
+    fn three_seconds_of_keepalives_count_as_three_responses() {
+        for (interval_ms, keepalives) in [(300, 10), (499, 6), (990, 3), (1_010, 3)] {
+            let start = Instant::now();
+            let mut last_counted = start;
+            let times = (1..=keepalives).map(|number| start + Duration::from_millis(interval_ms * number));
+            let responses = times.filter(|now| counts_as_response(&mut last_counted, *now)).count();
+            assert_eq!(responses, 3, "every {interval_ms} ms");
+        }
     }
 
     #[test]
