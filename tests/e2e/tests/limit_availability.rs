@@ -153,10 +153,10 @@ async fn a_small_burst_sent_to_four_nodes_in_turn_is_admitted_in_full() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn a_key_in_steady_use_has_credits_for_a_long_outage() {
+async fn a_key_without_an_overdraft_has_credits_for_a_long_outage() {
     let mut lab = Lab::new(Cluster::start(1, &[]).await);
-    let (large, small) =
-        (lab.key("large", &["--quota", "1000000/month"]), lab.key("small", &["--quota", "1000/month"]));
+    let large = lab.key("large", &["--quota", "1000000/month", "--quota-on-unavailable", "deny"]);
+    let small = lab.key("small", &["--quota", "1000/month", "--quota-on-unavailable", "deny"]);
     lab.start(&[Build::This], &lab.cluster.url(0)).await;
     assert_eq!(lab.admitted(Some(&large), 20, Duration::ZERO).await, 20);
     assert_eq!(lab.admitted(Some(&small), 20, Duration::ZERO).await, 20);

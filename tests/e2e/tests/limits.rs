@@ -21,6 +21,10 @@ const SMALL: Bucket = Bucket { rate: 100.0, burst: 10.0 };
 /// The number of requests tolerated above the limit, because the leader learns of used tokens late. It is 5% of the tokens refilled in one
 /// 100 ms reporting interval.
 const SETTLED_LATE: f64 = 0.05 * BUCKET.rate * 0.1;
+/// One data node's equal share of `BUCKET`.
+const SHARE: Bucket = Bucket { rate: BUCKET.rate / DATA as f64, burst: BUCKET.burst / DATA as f64 };
+const LEASE_TIME: Duration = Duration::from_millis(5_500);
+const PARTITION: Duration = Duration::from_secs(15);
 const API: &str = "openapi: 3.0.1
 info: {title: limited, version: '1'}
 paths:
@@ -119,9 +123,9 @@ impl Lab {
         playing.await.unwrap()
     }
 
-    /// Sends `load` with a new API key while `trouble` injects faults, and asserts that the rate limit holds. Each of the `isolated` nodes,
-    /// which lose contact with the leader, may exceed it by one node's share of the burst.
-    async fn run(&self, name: &str, load: Load, isolated: usize, trouble: impl Future<Output = ()>) {
+    /// Sends `load` with a new API key while `trouble` injects faults, and returns the outcomes. Asserts that the cluster exceeds the
+    /// rate limit by at most `extra` requests.
+    async fn run(&self, name: &str, load: Load, extra: f64, trouble: impl Future<Output = ()>) -> Vec<Answer> {
         let answers = self.answers(name, load.arrivals(BUCKET, 1), trouble).await;
         let excess = BUCKET.excess(&answers);
         for (window, from) in (0_u32..).map(|window| (window, f64::from(window) * 10.0)) {
@@ -141,12 +145,10 @@ impl Lab {
         }
         let slowest = answers.iter().map(|answer| answer.answered_s - answer.sent_s).fold(0.0, f64::max);
         eprintln!("{name}: {excess:.1} tokens too many in the worst window; slowest answer {:.0} ms", slowest * 1e3);
-        assert!(
-            excess <= SETTLED_LATE + isolated as f64 * BUCKET.burst / DATA as f64,
-            "{name}: {excess:.1} tokens too many"
-        );
+        assert!(excess <= SETTLED_LATE + extra, "{name}: {excess:.1} tokens too many");
         let admitted = answers.iter().filter(|answer| answer.is_admitted).count();
         assert!(admitted * 10 >= BUCKET.ideal(&answers) * 8, "{name}: far too few were admitted");
+        answers
     }
 }
 
@@ -202,21 +204,29 @@ async fn four_data_nodes_admit_what_one_bucket_would() {
     let Some(lab) = lab(TEST, BUCKET).await else { return };
     let load = |of_rate, balance| Load { of_rate, balance, seconds: 20.0 };
     let nothing = std::future::ready(());
-    lab.run("steady", load(0.8, Balance::Random), 0, nothing.clone()).await;
-    lab.run("overloaded", load(10.0, Balance::Random), 0, nothing.clone()).await;
-    lab.run("skewed", load(1.05, Balance::Skewed), 0, nothing.clone()).await;
-    lab.run("shifting", load(0.9, Balance::Shifting), 0, nothing.clone()).await;
-    lab.run("spiking", load(0.7, Balance::Spiking), 0, nothing).await;
+    lab.run("steady", load(0.8, Balance::Random), 0.0, nothing.clone()).await;
+    lab.run("overloaded", load(10.0, Balance::Random), 0.0, nothing.clone()).await;
+    lab.run("skewed", load(1.05, Balance::Skewed), 0.0, nothing.clone()).await;
+    lab.run("shifting", load(0.9, Balance::Shifting), 0.0, nothing.clone()).await;
+    lab.run("spiking", load(0.7, Balance::Spiking), 0.0, nothing).await;
 
     let cut_off = CONTROL;
     let cut = async {
         tokio::time::sleep(Duration::from_secs(5)).await;
         (0..CONTROL).for_each(|control| lab.machines.apart(cut_off, control));
-        tokio::time::sleep(Duration::from_secs(15)).await;
+        tokio::time::sleep(PARTITION).await;
         lab.machines.heal();
     };
     let long = Load { of_rate: 2.0, balance: Balance::Random, seconds: 30.0 };
-    lab.run("a data node cut off", long, 1, cut).await;
+    // The node admits its equal share and its lease in addition to the limit. With even traffic, the lease is an equal share too.
+    let extra = SHARE.burst + SHARE.rate * (PARTITION + LEASE_TIME).as_secs_f64();
+    let mut connected = lab.run("a data node cut off", long, extra, cut).await;
+    connected.retain(|response| response.node != 0);
+    let excess = BUCKET.excess(&connected);
+    assert!(excess <= SETTLED_LATE, "the connected nodes admitted {excess:.1} tokens too many");
+    // From one lease time after the cut until its end, they have the whole rate.
+    connected.retain(|response| response.is_admitted && (11.0..19.0).contains(&response.sent_s));
+    assert!(connected.len() as f64 >= 0.9 * BUCKET.rate * 8.0, "{} admitted in 8 s", connected.len());
 
     let leader = lab.machines.leader(&[0, 1, 2]).await;
     let pid = lab.machines.pid(leader);
@@ -224,7 +234,7 @@ async fn four_data_nodes_admit_what_one_bucket_would() {
         tokio::time::sleep(Duration::from_secs(8)).await;
         signal(pid, Signal::SIGKILL);
     };
-    lab.run("the leader killed", long, DATA, kill).await;
+    lab.run("the leader killed", long, BUCKET.burst, kill).await;
 }
 
 const TEST_INNOCENT: &str = "quiet_and_bursty_clients_are_not_throttled_by_a_partition";
