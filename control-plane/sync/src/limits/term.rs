@@ -420,8 +420,8 @@ mod tests {
         successor.tick(1.4);
         assert_eq!(granted(successor.handle_batch(1.4, b, ask(100))), 0.0, "another node may remember less");
         successor.tick(1.6);
-        let next = [1.6, 1.6].map(|now| granted(successor.handle_batch(now, b, ask(100))));
-        assert_eq!(next, [1.0, 0.0], "the one that was left");
+        let next = [1.6; 3].map(|now| granted(successor.handle_batch(now, b, ask(100))));
+        assert_eq!(next, [1.0, 1.0, 0.0], "the one that was left, and the refill since the election");
     }
 
     #[test]

@@ -160,7 +160,8 @@ impl BucketRegistry {
         let shards = std::array::from_fn(|_| Mutex::default());
         let waits = metrics.counter(&metric::LIMIT_WAITS, &[]);
         let quota_waits = metrics.counter(&metric::QUOTA_WAITS, &[]);
-        let (refused, nodes) = (AtomicU64::new(0), AtomicU32::new(u32::MAX));
+        let refused = AtomicU64::new(0);
+        let nodes = AtomicU32::new(1);
         let counts = Mutex::default();
         let buckets = Self { shards, epoch, token_refills, credit_refills, counts, refused, nodes, waits, quota_waits };
         (Arc::new(buckets), RefillQueues { tokens, credits })

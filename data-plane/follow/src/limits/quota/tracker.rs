@@ -122,9 +122,7 @@ impl UsageTracker {
 
     /// Returns the interval between routine usage reports, which grows with the fleet.
     pub(super) fn report_interval(&self) -> Duration {
-        let nodes = self.buckets.nodes.load(Relaxed);
-        // `u32::MAX` means that no leader has stated the number yet.
-        Duration::from_secs_f64(usage_interval(if nodes == u32::MAX { 1 } else { nodes }))
+        Duration::from_secs_f64(usage_interval(self.buckets.nodes.load(Relaxed)))
     }
 
     /// Schedules a credit request for a bucket that is new or running low.
