@@ -147,7 +147,7 @@ def connect_outside_services(machine, url):
 
 
 @contextlib.contextmanager
-def start_production(directory, outside_url, environment, programs=None):
+def start_production(directory, outside_url, environment, programs=None, raft_timing=RAFT_TIMING):
     """Yields the cluster as an admin uses it. `environment` has further variables for the daemons, and `programs` is another release's directory."""
     with contextlib.ExitStack() as stack:
         machines = [Machine(directory / f"machine-{number}", f"127.0.0.{number}", environment) for number in (1, 2, 3)]
@@ -159,7 +159,7 @@ def start_production(directory, outside_url, environment, programs=None):
         (init,) = manual_commands("deploy/docs/operating.md", "sluice init", {"--machine 10.0.0.3": "--control-machine 10.0.0.3", "10.0.0.": "127.0.0."})
         certificate_file, key_file = certificate(directory, f"*.{API_DOMAIN}")
         tls = f"--set data.tls.certificates={certificate_file} --set data.tls.keys={key_file}"
-        created = first.json(f"{init} {port_flags(ports)} {tls} {RAFT_TIMING} --set data.cores=1 --set data.limits.functions=16")
+        created = first.json(f"{init} {port_flags(ports)} {tls} {raft_timing} --set data.cores=1 --set data.limits.functions=16")
         joins = {join["address"]: join["command"] for join in created["joinCommands"]}
         with ThreadPoolExecutor() as pool:
             list(pool.map(lambda machine: machine.run(joins[machine.address]), machines[1:]))
