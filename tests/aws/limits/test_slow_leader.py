@@ -230,10 +230,12 @@ def test_24_nodes_stay_connected_to_a_leader_with_40_percent_of_its_cpu_time(tmp
         wait_until_served(nodes[-1], api, keys.pop())
         before = cpu_seconds(leader)
         time.sleep(5)
-        with limited(leader, 0.4 * (cpu_seconds(leader) - before) / 5):
+        with limited(leader, 0.4 * (cpu_seconds(leader) - before) / 5), ThreadPoolExecutor(24) as pool:
             for key in keys:
-                time.sleep(8)
-                assert [call(node, api, key).status for node in nodes] == [200] * 24
+                time.sleep(15)
+                # Each node may wait 3 s for the leader before it uses its overdraft.
+                responses = [pool.submit(call, node, api, key) for node in nodes]
+                assert [response.result().status for response in responses] == [200] * 24
                 print("sharing nodes:", sum(metric(node, "sluice_limits_shared") for node in nodes))
         wait_until_shared(*nodes)
         assert [Path(f"{node.directory}.log").read_text().count("connected to the leader") for node in nodes] == [1] * 24
