@@ -101,8 +101,9 @@ impl TokenAllocator {
         // Whole tokens, so that the sum of all is exact.
         let need = ask.need.ceil().min(rule.burst.max(1.0).floor());
         let mut tokens = need.min(self.level.floor()).max(0.0);
-        // The node must retry before the bucket overflows. The burst covers a report interval, so this exceeds `RECOVERING`.
-        let wait = if tokens < need { REPORT_EVERY.min(rule.burst / rule.rate / 2.0) } else { 0.0 };
+        // The node must retry well before the bucket overflows. A delay below the minimum would be mistaken for `RECOVERING`.
+        let retry_delay = (rule.burst / rule.rate / 4.0).clamp(REPORT_EVERY / 2.0, REPORT_EVERY);
+        let wait = if tokens < need { retry_delay } else { 0.0 };
         if self.allocations[at].is_unleased() && sessions.is_attached(node) {
             self.pooling.record_unleased_request(ask);
         }
@@ -276,7 +277,7 @@ impl TokenAllocator {
         fair_share::allocate(self.leasable_rate(rule) - (sum.rate - responsive_rate), &mut rates);
         let cap = |rate: f64| if rate < LEASE_RATE_MIN { 0.0 } else { 1.5 * rate * REPORT_EVERY + LEASE_CAP_MIN };
         let caps: f64 = rates.iter().map(|rate| cap(*rate)).sum();
-        let scale = (rule.burst / caps.max(f64::MIN_POSITIVE)).min(1.0);
+        let scale = (self.pooling.leasable_burst(rule) / caps.max(f64::MIN_POSITIVE)).min(1.0);
         // Leases that had to split a small burst into a few tokens each would strand most of it.
         let cap_min = if scale < 1.0 && rule.is_small() { SPLIT_CAP_MIN } else { LEASE_CAP_MIN };
         let lease = |rate: f64| Lease { rate, cap: cap(rate) * scale };

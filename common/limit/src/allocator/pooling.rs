@@ -6,6 +6,8 @@ use crate::{message::TokenRequest, policy::ClusterLimit};
 
 /// The seconds for which a bucket stays pooled after it was last empty.
 const POOLED_FOR: f32 = 10.0;
+/// The fraction of a small burst that leases may hold.
+const LEASABLE_FRACTION: f64 = 0.9;
 
 /// Tracks whether a bucket's tokens are pooled at the leader.
 #[derive(Debug, Clone, Copy, Default)]
@@ -18,6 +20,11 @@ pub(super) struct Pooling {
 impl Pooling {
     pub(super) fn is_active(self) -> bool {
         self.remaining > 0.0 && !self.is_no_wait
+    }
+
+    /// Returns the tokens that all leases together may hold. The rest serves the requests that a lease does not cover yet.
+    pub(super) fn leasable_burst(self, rule: &ClusterLimit) -> f64 {
+        if rule.is_poolable() && !self.is_no_wait { LEASABLE_FRACTION * rule.burst } else { rule.burst }
     }
 
     /// Infers the mode, which messages do not state. Without a lease, only a no-wait node needs a token that no request waits for.
