@@ -131,3 +131,9 @@ fn a_node_without_leases_sends_one_heartbeat_a_second() {
     let message_rate = verify(&Scenario::new(2, 20)).message_rate;
     assert!((0.9..=1.1).contains(&message_rate), "{message_rate}");
 }
+
+#[test]
+#[ignore = "slow tier"]
+fn an_hour_of_released_leases_does_not_raise_the_rate() {
+    extra_requests(&[(40.0, 40)], 3_600, Target::Data(1), Fault::Stalls { ms: 2_000, gap_ms: 500 });
+}
