@@ -236,7 +236,14 @@ impl Follower {
         let reporter =
             UsageReporter::<T>::new(cluster_id, data_dir, threads, usage, refills.credits, connection.clone(), metrics);
         let settlement = FinalSettlement::default();
-        self.tasks.spawn(reporter.run(self.stop.clone(), settlement.clone()));
+        let reporting = reporter.run(self.stop.clone(), settlement.clone());
+        // Sharing ends last, because the final usage report needs its stream to find the leader.
+        let stop_sharing = CancellationToken::new();
+        let sharing_guard = stop_sharing.clone().drop_guard();
+        self.tasks.spawn(async move {
+            reporting.await;
+            drop(sharing_guard);
+        });
 
         let connector =
             LeaderConnector::new(cluster_id.clone(), transport, control.clone(), self.holds.clone(), rand::random());
@@ -253,7 +260,6 @@ impl Follower {
             keepalives: self.keepalives(),
             meters: limits::RateMetrics::register(metrics),
         };
-        let stop_sharing = self.stop.child_token();
         self.tasks.spawn(limits::run(rate_task, stop_sharing.clone()));
         self.limit_tasks = Some(LimitTasks { settlement, stop_sharing });
         self.purses = Some(buckets);

@@ -137,3 +137,10 @@ fn a_node_without_leases_sends_one_heartbeat_a_second() {
 fn an_hour_of_released_leases_does_not_raise_the_rate() {
     extra_requests(&[(40.0, 40)], 3_600, Target::Data(1), Fault::Stalls { ms: 2_000, gap_ms: 500 });
 }
+
+#[test]
+fn a_node_that_stops_during_an_election_returns_its_credits() {
+    let scenario = Scenario::new(2, 20).with_quotas([QuotaClient::new(200, 20.0, Traffic::Steady).deny()]);
+    let election = scenario.with_fault(3.0..20.0, Target::Leader, Fault::Kill);
+    assert_eq!(verify(&election.with_fault(3.01..20.0, Target::Data(1), Fault::Stop)).clients[0].admitted, 200);
+}

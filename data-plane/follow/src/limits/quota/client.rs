@@ -35,8 +35,8 @@ const WAITER_CHECK_INTERVAL: Duration = Duration::from_millis(400);
 /// The first and the longest delay before a batch is sent to the same leader again.
 const BACKOFF_FIRST: Duration = Duration::from_millis(50);
 const BACKOFF_MAX: Duration = Duration::from_secs(1);
-/// The timeout for sending the final batches at shutdown.
-const SHUTDOWN_TIMEOUT: Duration = Duration::from_secs(2);
+/// The timeout for sending the final batches at shutdown. It allows for an election and a commit.
+const SHUTDOWN_TIMEOUT: Duration = ELECTION_MAX.saturating_add(Duration::from_millis(500));
 
 /// Signals that request and confirm the final usage report of a node that is leaving the cluster. Clones share the signals.
 #[derive(Debug, Clone, Default)]
@@ -108,6 +108,11 @@ impl<T: LimitTransport> UsageReporter<T> {
         if timeout(SHUTDOWN_TIMEOUT, self.leave()).await.is_err() {
             // Save the usage for the next process to report.
             self.close();
+            if self.pending.iter().any(|batch| !batch.usages.is_empty()) {
+                warn!(
+                    "no leader confirmed this node's last API key usage; its quota credits count as lost until it starts again"
+                );
+            }
             self.file.written().await;
             self.file.save(|| self.sequence.batches(&self.pending, &[]));
             self.file.written().await;
