@@ -174,7 +174,8 @@ impl LeaseState {
         // The leader counts a grant as held until the next report.
         (self.reported_at, self.deferred_until) = (now, now);
         let level = self.bucket.level(nanos(now));
-        self.waiting_at_request = self.bucket.waiting();
+        // Waiting requests may not have taken the last grant yet. The leader would count a second one for them as spent.
+        self.waiting_at_request = self.bucket.waiting().saturating_sub(level as u32);
         let waiting = f64::from(self.waiting_at_request);
         // Where requests are throttled without waiting, the next one needs a token in advance.
         let may_not_wait = self.lease.rate > 0.0 || self.bucket.allows_overdraft();

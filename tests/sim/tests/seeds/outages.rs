@@ -87,6 +87,15 @@ fn repeated_stalls_do_not_throttle_a_client_within_its_shares() {
 }
 
 #[test]
+fn later_requests_do_not_starve_one_that_waits_on_a_slow_link() {
+    // Each node gets about one request per round trip.
+    for round_trip_ms in [353, 373, 400] {
+        let scenario = cluster(3, 30).with_rates([RateClient::new(10.0, 30, 0.8, Traffic::Steady); 8]);
+        assert_none_throttled(&scenario.with_fault(8.0..30.0, Target::Leader, Fault::SlowLink { round_trip_ms }));
+    }
+}
+
+#[test]
 fn an_isolated_node_adds_nothing_to_a_closed_limit() {
     for seconds in [1.0, 4.0, 25.0] {
         // One spike arrives just before the node reconnects, and one just after.

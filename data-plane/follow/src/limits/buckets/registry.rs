@@ -18,7 +18,7 @@ use ahash::AHashMap;
 use sluice_compile::{Throttle, ThrottleId};
 use sluice_limit::{ClusterLimit, DormantState, EnforcementPolicy, Isolation, LeaderMessage, Limit, LocalBucket};
 use sluice_telemetry::{Counter, Metrics, metric};
-use tokio::sync::{Notify, mpsc};
+use tokio::sync::{Notify, Semaphore, mpsc};
 
 use super::{
     counters::{CoreUsageCounts, Subject, UsageCounts},
@@ -116,12 +116,21 @@ pub(crate) struct BucketEntry {
     rest: Mutex<Option<DormantState>>,
     /// Notified when waiting requests should retry.
     pub(crate) retry: Notify,
+    /// One permit, which the longest-waiting request holds.
+    pub(crate) turn: Semaphore,
 }
 
 impl BucketEntry {
     fn new(id: ThrottleId, now_ns: u64, ahead: u32, kind: BucketKind, rest: Option<DormantState>) -> Arc<Self> {
         let bucket = rest.map_or_else(|| LocalBucket::ahead(now_ns, ahead), |rest| rest.purse(now_ns, ahead));
-        Arc::new(Self { id, bucket: Arc::new(bucket), kind, rest: Mutex::new(rest), retry: Notify::new() })
+        Arc::new(Self {
+            id,
+            bucket: Arc::new(bucket),
+            kind,
+            rest: Mutex::new(rest),
+            retry: Notify::new(),
+            turn: Semaphore::new(1),
+        })
     }
 
     /// Returns whether no request or per-core cache refers to this bucket. Hold the shard's lock to prevent new references after the check.

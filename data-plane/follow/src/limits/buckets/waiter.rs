@@ -55,6 +55,8 @@ impl TokenWaiter {
     }
 
     async fn fate(&self) -> TakeOutcome {
+        // Requests wait in order. On a slow link, later ones could otherwise take every token that arrives for this one.
+        let _turn = self.handle.turn.acquire().await;
         loop {
             let mut retry = pin!(self.handle.retry.notified());
             // Register before checking the bucket, so that no notification is missed.
