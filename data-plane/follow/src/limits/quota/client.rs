@@ -62,6 +62,8 @@ pub(crate) struct UsageReporter<T: LimitTransport> {
     sequence: BatchSequence,
     client: SettleClient<T>,
     file: UnsettledFile,
+    /// Whether the last batch took longer than a report interval, so that the next one holds a backlog of usage.
+    has_backlog: bool,
 }
 
 /// The process ID and sequence number of the next batch, by which the cluster detects duplicates.
@@ -94,7 +96,7 @@ impl<T: LimitTransport> UsageReporter<T> {
         let sequence = BatchSequence::new(cluster_id, saved.first());
         let pending = saved.into_iter().map(|batch| UsageBatch::new(batch.usages, tracker.now())).collect();
         let client = SettleClient { leader, settled: metrics.counter(&metric::USAGE_SETTLED, &[]) };
-        Self { tracker, refills, pending, sequence, client, file }
+        Self { tracker, refills, pending, sequence, client, file, has_backlog: false }
     }
 
     /// Reports API key usage until shutdown or removal from the cluster, and then returns all unused quota credits to the leader.
@@ -206,16 +208,23 @@ impl<T: LimitTransport> UsageReporter<T> {
 
     /// Sends the oldest batch until a leader responds. Meanwhile, times out waiting requests and saves usage to disk.
     async fn settle(&mut self) -> Result<Settled, Status> {
-        let Self { tracker, refills, pending, sequence, client, file } = self;
+        let Self { tracker, refills, pending, sequence, client, file, has_backlog } = self;
         let first = pending.front().map_or(&[][..], |first| &first.usages);
         let sent_at = tracker.now();
         let (mut waiter_checks, mut saves) =
             (delayed_interval(WAITER_CHECK_INTERVAL), delayed_interval(REPORT_INTERVAL));
+        if *has_backlog {
+            // The backlog's saved copy was deleted with the last response.
+            saves.reset_immediately();
+        }
         let mut call = std::pin::pin!(client.settle(sequence, first));
         loop {
             // All branches are cancel-safe; the call is pinned outside the loop.
             tokio::select! {
-                settled = &mut call => return settled,
+                settled = &mut call => {
+                    *has_backlog = tracker.now() - sent_at > REPORT_INTERVAL.as_secs_f64();
+                    return settled;
+                }
                 Some(handle) = refills.recv() => tracker.request_refill(tracker.now(), handle),
                 _ = waiter_checks.tick() => {
                     let silence = tracker.now() - sent_at;
