@@ -27,9 +27,10 @@ pub(super) fn check(
 ) -> Verdict {
     let admitted = log.iter().filter(|request| request.result.is_ok()).count() as f64;
     quota_is_not_exceeded(client, admitted, log, timeline)?;
-    // The other guarantees concern keys that stay within any node's overdraft, and so have most of their quota left.
+    // The other guarantees concern keys in steady use that stay within any node's overdraft, and so have most of their quota left.
     let nodes = timeline.samples[0].nodes.len() as f64;
-    if !client.has_overdraft || log.len() as f64 > overdraft(client, nodes) {
+    let is_within_overdraft = client.has_overdraft && log.len() as f64 <= overdraft(client, nodes);
+    if client.per_second == 0.0 || !is_within_overdraft {
         return Ok(());
     }
     if let Some(request) = log.iter().find(|request| request.result.is_err()) {

@@ -63,6 +63,8 @@ fn exceptions(client: &RateClient, timeline: &Timeline, from: f64, to: f64) -> f
         let nodes = samples[0].nodes.len() as f64;
         extra += (0.05 * f64::from(client.burst) / nodes).max(1.0) * (nodes + timeline.exits.len() as f64);
     }
+    // A new leader estimates the level.
+    extra += samples.windows(2).filter(|pair| !pair[0].has_leader && pair[1].has_leader).count() as f64;
     // The leader may not know what a data node used before it failed.
     for (at, _) in timeline.exits.iter().filter(|(at, _)| (from..=to).contains(at)) {
         let has_lost_leader = timeline.between(*at, at + 3.0).iter().any(|sample| !sample.has_leader);
