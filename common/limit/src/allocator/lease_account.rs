@@ -98,7 +98,13 @@ impl LeaseAccount {
         let excess = (-self.unsettled).max(0.0);
         self.unsettled += excess;
         self.has_exceeded |= excess > EXCESS_MIN;
-        let expired = self.surplus_until(now, report.heard).min(unused);
+        let surplus = self.surplus_until(now, report.heard);
+        let expired = surplus.min(unused);
+        // A delayed report leaves old refill unsettled. Its surplus must stay non-refundable for the report that settles it.
+        let refundable = self.unsettled - self.surplus_before;
+        if unreported > self.lease.rate * 2.0 * REPORT_EVERY {
+            self.surplus_before += (surplus - expired).min(refundable).max(0.0);
+        }
         // No session outlasts this silence. The limit also covers a `heard` from the previous leader's clock.
         let earliest = now - LEASE - GRACE;
         let start = self.covered_until.replace(report.heard.min(now)).map_or(earliest, |start| start.max(earliest));
