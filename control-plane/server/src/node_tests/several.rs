@@ -66,7 +66,7 @@ async fn told(node: &ControlNode, line: &str) {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn a_leader_that_has_lost_its_majority_is_told_as_none() {
+async fn a_leader_that_has_lost_its_majority_steps_down() {
     let folders: Vec<_> = (0..3).map(|_| tempfile::tempdir().unwrap()).collect();
     let mut nodes = Vec::from(three(&folders).await);
     let leader = nodes.iter().position(|node| node.raft().leadership().borrow().this).unwrap();
@@ -77,7 +77,8 @@ async fn a_leader_that_has_lost_its_majority_is_told_as_none() {
         follower.shutdown().await;
     }
     told(&leader, "sluice_raft_leader 0").await;
-    assert!(leader.raft().leadership().borrow().this, "it does not know better");
+    let mut leadership = leader.raft().leadership();
+    timeout(DEADLINE, leadership.wait_for(|now| !now.this)).await.unwrap().unwrap();
     leader.shutdown().await;
 }
 
