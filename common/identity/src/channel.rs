@@ -58,6 +58,13 @@ impl Channel {
         let (inner, retirement) = shared.current();
         Self { inner, retirement, shared, metadata }
     }
+
+    /// Adds a metadata entry to every call on this channel.
+    #[must_use]
+    pub fn with_metadata(mut self, name: &'static str, value: http::HeaderValue) -> Self {
+        Arc::make_mut(&mut self.metadata).insert(name, value);
+        self
+    }
 }
 
 impl Service<Request<Body>> for Channel {

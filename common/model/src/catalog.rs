@@ -171,7 +171,7 @@ macro_rules! with_kinds {
                 table: Team, check: team::check, put: put_team,
                 levels: [FOURTH: |team| {
                     !team.id.is_empty() || team.max_capacity_percent.is_some() || team.max_stored_bytes.is_some()
-                }],
+                }, FIFTH: |team| team.default_credential.is_some()],
                 key: [name], id: Client, name: name, indexed: true,
                 read_only: ["name", "id"],
             }

@@ -45,6 +45,7 @@ pub mod secret_fields;
 pub mod selection_pattern;
 pub mod spreadsheet;
 pub mod ssm;
+pub mod staging;
 pub mod table;
 pub mod target;
 pub mod team;

@@ -37,6 +37,14 @@ pub fn owned_by_stack(operation: &str, name: &str) -> String {
     )
 }
 
+/// Returns the error message for an operation that a parameter does not support after its stack has retained it.
+pub fn retained_by_stack(operation: &str, name: &str) -> String {
+    format!(
+        "A stack has retained the parameter {name}, so Sluice does not send {operation} to the outside service. Read the parameter \
+         with GetParameter, or send DeleteParameter to the management port"
+    )
+}
+
 /// Returns the error message for a read of a version or label of a stack's parameter.
 pub fn has_no_versions(name: &str) -> String {
     format!("The parameters of stacks have no versions or labels; read {name}")

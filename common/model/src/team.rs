@@ -41,6 +41,8 @@ pub const fn rule(table: Table) -> OwnershipRule {
         Table::IamAccessKey => Exclusive("access-key"),
         Table::LogGroup => Exclusive("log-group"),
         Table::LogResourcePolicy => Exclusive("log-resource-policy"),
+        Table::StagingBucket => Exclusive("bucket"),
+        Table::StagingParameter => Exclusive("parameter"),
         Table::IamPolicy => Shareable("policy"),
         Table::Layer => Shareable("layer"),
         Table::Credential => Shareable("credential"),
@@ -70,10 +72,10 @@ pub const fn rule(table: Table) -> OwnershipRule {
         Table::Account | Table::Setting | Table::InitialDefault | Table::LogDeletion | Table::AlarmsJudged => Common,
         Table::Node | Table::RemovedNode | Table::UsageProcess => Common,
         Table::StackExport | Table::StackObject => Common,
-        Table::StagingBucket | Table::StagedObject | Table::StagingParameter => Common,
         Table::TeamObject | Table::TeamControlObject | Table::TeamObjectCount | Table::TeamUsage => Hidden,
-        Table::TeamUpload | Table::TeamReservation | Table::BackupSchedule => Hidden,
-        Table::Operator | Table::ManagementGrant | Table::JoinToken | Table::Audit | Table::RefusedCall => Hidden,
+        Table::TeamUpload | Table::TeamReservation | Table::BackupSchedule | Table::JoinToken => Hidden,
+        // Each of these rows is stamped with an owner ID.
+        Table::Operator | Table::ManagementGrant | Table::StagedObject | Table::Audit | Table::RefusedCall => Hidden,
         Table::Domain | Table::AcmeAccount | Table::UsageAnswer | Table::Probe | Table::Unspecified => Hidden,
     }
 }
@@ -98,7 +100,10 @@ pub fn table_of_kind(name: &str) -> Option<Table> {
 
 /// Returns the table that records the owners of the rows of `table`.
 pub fn ownership_table(table: Table) -> Table {
-    if matches!(table, Table::ApiKey | Table::Stack) { Table::TeamControlObject } else { Table::TeamObject }
+    match table {
+        Table::ApiKey | Table::Stack | Table::StagingBucket | Table::StagingParameter => Table::TeamControlObject,
+        _ => Table::TeamObject,
+    }
 }
 
 /// Returns the table and ID of the object whose ownership applies to a row: the row itself, or its parent.

@@ -162,6 +162,18 @@ impl Policy {
         self.statements.iter().any(|statement| statement.effect == Effect::Allow)
     }
 
+    /// Returns the `Resource` patterns of the `Allow` statements that cover `action`, whatever their conditions.
+    pub fn granted_resources(&self, action: &str) -> Vec<&str> {
+        let mut resources = Vec::new();
+        for statement in &self.statements {
+            let is_grant = statement.effect == Effect::Allow && statement.covers_action(action);
+            if is_grant && let Scope::In(patterns) = &statement.resources {
+                resources.extend(patterns.iter().map(Pattern::as_str));
+            }
+        }
+        resources
+    }
+
     /// Returns whether a statement uses a policy variable, condition key or operator that is not supported. Such an `Allow` grants
     /// nothing, and such a `Deny` applies to its actions on every resource, without conditions.
     pub fn is_approximate(&self) -> bool {

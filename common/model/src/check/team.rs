@@ -22,6 +22,10 @@ pub fn check(team: &Team) -> Diagnostics {
         checker.error("reserved-name", "name", "`none` stands for no team in commands; use another name");
     }
     checker.description(team.description.as_ref());
+    if let Some(name) = team.default_credential.as_deref().filter(|name| !super::credential::is_name(name)) {
+        let message = format!("expected the name of a credential, found {name:?}");
+        checker.error("invalid-name", "defaultCredential", message);
+    }
     checker.range("maxCapacityPercent", team.max_capacity_percent, 1, 100);
     checker.range("maxStoredBytes", team.max_stored_bytes, 0, i64::MAX);
     checker.rate("rateLimit", team.rate_limit);

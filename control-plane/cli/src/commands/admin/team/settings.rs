@@ -43,7 +43,10 @@ pub(crate) struct Settings {
     /// `*.shop.example.com`; none clears the list
     #[arg(long, value_delimiter = ',', value_name = "NAME")]
     allowed_domains: Vec<String>,
-    /// Let the team use the cluster's default AWS credential
+    /// AWS credential that replaces the cluster's default credential for this team, or none
+    #[arg(long, value_name = "NAME")]
+    default_credential: Option<String>,
+    /// Let the team's integrations and functions use the default AWS credential
     #[arg(long, num_args = 0..=1, require_equals = true, default_missing_value = "true", value_name = "BOOL")]
     allow_default_credential: Option<bool>,
     /// Let members call other AWS services through the relay
@@ -67,6 +70,10 @@ impl Settings {
             allowed_networks: replace_list(self.allowed_networks, team.allowed_networks),
             denied_networks: replace_list(self.denied_networks, team.denied_networks),
             allowed_domains: replace_list(self.allowed_domains, team.allowed_domains),
+            default_credential: match self.default_credential {
+                Some(name) => Some(name).filter(|name| name != "none"),
+                None => team.default_credential,
+            },
             allow_default_credential: self.allow_default_credential.or(team.allow_default_credential),
             allow_relay: self.allow_relay.or(team.allow_relay),
             ..team
