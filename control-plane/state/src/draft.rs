@@ -91,6 +91,10 @@ impl<T: Tables + ?Sized> Tables for Draft<'_, T> {
         self.base.scope()
     }
 
+    fn name_owner(&self) -> Option<&sluice_model::owner::Owner> {
+        self.base.name_owner()
+    }
+
     fn get(&self, key: &[u8]) -> Option<Vec<u8>> {
         if let Some(written) = self.running.get(key).or_else(|| self.finished.get(key)) {
             return written.clone();

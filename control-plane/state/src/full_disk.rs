@@ -34,6 +34,7 @@ pub fn passes_full_disk(command: &Command) -> bool {
             | Kind::RecordCalls(_)
             | Kind::DropRestore(_)
             | Kind::GrantUsage(_)
+            | Kind::EraseCaller(_)
             | Kind::PutJoinToken(_)
             | Kind::DeleteJoinToken(_)
             | Kind::UseJoinToken(_),

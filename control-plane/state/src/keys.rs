@@ -289,6 +289,11 @@ pub(crate) fn team_objects(name: &str, table: Table) -> Option<Vec<u8>> {
     Some(referrer(&RowId::new(Table::Team, name), &kind))
 }
 
+/// Returns whether a key is in the index of names or of unique values.
+pub(crate) fn is_name_index(key: &[u8]) -> bool {
+    matches!(key.first(), Some(&(NAME | UNIQUE)))
+}
+
 /// Returns the row that a stored entry reveals: the row itself, or the one that a name, unique value or reference leads to.
 pub(crate) fn subject_of(key: &[u8], value: &[u8]) -> Option<RowId> {
     let (table, key) = match key {

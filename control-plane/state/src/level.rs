@@ -56,6 +56,8 @@ fn has_fifth_level_field(command: &Command) -> bool {
             | Kind::UseJoinToken(UseJoinToken { node, .. })
             | Kind::UpdateKeys(UpdateKeys { step: Some(Step::Rejoin(UseJoinToken { node, .. })), .. }),
         ) => node.as_ref().is_some_and(|node| node.presence.is_some()),
+        Some(Kind::CreateOperator(create)) => create.operator.as_ref().is_some_and(|new| !new.team_id.is_empty()),
+        Some(Kind::ChangeOperator(change)) => !change.team_id.is_empty(),
         Some(Kind::UpdateKeys(UpdateKeys { step: Some(Step::SetAuthority(set)), .. })) => {
             set.expected.iter().chain(&set.rotation).any(|rotation| !rotation.cross_certificate_pems.is_empty())
         }
@@ -99,7 +101,7 @@ fn level_of_kind(command: &Command) -> u32 {
             | Kind::GrantUsage(_),
         ) => level::FIRST,
         Some(Kind::ResetTime(_) | Kind::UpdateKeys(_)) => level::THIRD,
-        Some(Kind::RecordPresence(_)) => level::FIFTH,
+        Some(Kind::RecordPresence(_) | Kind::EraseCaller(_)) => level::FIFTH,
         Some(Kind::Probe(_)) => level::NEXT,
         None => LEVEL + 1,
     }
@@ -118,6 +120,9 @@ fn ownership_level(change: &RowChange) -> Option<u32> {
     let Some(row_change::Kind::Put(put)) = &change.kind else { return None };
     let row = put.row.as_ref().filter(|row| matches!(row.table(), Table::TeamObject | Table::TeamControlObject))?;
     let (table, ownership) = (team::table_of_kind(row.key.first()?)?, Ownership::decode(put.document.clone()).ok()?);
+    if ownership.protected_name || sluice_model::staging::TABLES.contains(&table) {
+        return Some(level::FIFTH);
+    }
     team::needs_level_4(table, &ownership).then_some(level::FOURTH)
 }
 
@@ -126,6 +131,9 @@ fn grant_level(change: &RowChange) -> Option<u32> {
     let Some(row_change::Kind::Put(put)) = &change.kind else { return None };
     put.row.as_ref().filter(|row| row.table() == Table::ManagementGrant)?;
     let grant = sluice_proto::raft::ManagementGrant::decode(put.document.clone()).ok()?;
+    if !grant.team_id.is_empty() {
+        return Some(level::FIFTH);
+    }
     (!grant.function_role.is_empty()).then_some(level::FOURTH)
 }
 

@@ -6,7 +6,7 @@
 //! # Layers
 //!
 //! - [`apply()`] runs a command against a [`Draft`], which buffers the writes. [`View`] reads the state.
-//! - [`TeamScope`] hides the rows that a team has no access to.
+//! - [`TeamScope`] hides the rows that an owner has no access to. Changes are planned on an [`OwnerView`].
 //! - `keys` and `rows` encode the rows and indexes; `quota` implements quota arithmetic.
 //! - [`Tables`] abstracts the store: RocksDB in `sluice-raft`, or [`MemoryTables`] in tests.
 //!
@@ -34,7 +34,9 @@ mod full_disk;
 mod keys;
 mod level;
 mod memory;
+mod name_filter;
 mod on_restore;
+mod owner_view;
 mod quota;
 mod rows;
 mod stamp;
@@ -50,7 +52,9 @@ pub use entry_size::entry_bytes_max;
 pub use full_disk::passes_full_disk;
 pub use level::level_of;
 pub use memory::MemoryTables;
+pub use name_filter::has_generated_ids;
 pub use on_restore::{OnRestore, is_history, on_restore};
+pub use owner_view::{AllOwners, OwnerView};
 pub use stamp::stamp_mut;
 pub use tables::{Rows, Tables};
 pub use team_scope::{Rescope, TeamScope, Unscoped};

@@ -115,6 +115,19 @@ pub(crate) fn visible_tables() -> impl Iterator<Item = Table> {
     TABLES.iter().copied().filter(|table| describe(*table).visibility != Visibility::Never)
 }
 
+/// Returns the distinct first `parts` parts of the keys of usage rows: the days, or the days and plans. Reads one row for each.
+pub(crate) fn usage_key_prefixes<T: Tables + ?Sized>(tables: &T, parts: usize) -> Vec<Vec<String>> {
+    let (mut from, to) = keys::rows_below(Table::Usage, &[]);
+    let mut found = Vec::new();
+    while let Some(id) = tables.scan(&from, &to).next().and_then(|(key, _)| keys::row_of(&key)) {
+        let mut prefix = id.parts();
+        prefix.truncate(parts);
+        from = keys::rows_below(Table::Usage, format!("{}/", prefix.join("/")).as_bytes()).1;
+        found.push(prefix);
+    }
+    found
+}
+
 #[cfg(test)]
 mod tests {
     use super::*;

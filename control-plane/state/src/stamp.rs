@@ -32,6 +32,7 @@ pub fn stamp_mut(command: &mut Command) -> Option<&mut Stamp> {
         Kind::Probe(command) => command.stamp.as_mut(),
         Kind::SettleUsage(command) => command.stamp.as_mut(),
         Kind::GrantUsage(command) => command.stamp.as_mut(),
+        Kind::EraseCaller(command) => command.stamp.as_mut(),
     }
 }
 
@@ -65,5 +66,6 @@ pub(crate) fn stamp_ref(command: &Command) -> Option<&Stamp> {
         Kind::Probe(command) => command.stamp.as_ref(),
         Kind::SettleUsage(command) => command.stamp.as_ref(),
         Kind::GrantUsage(command) => command.stamp.as_ref(),
+        Kind::EraseCaller(command) => command.stamp.as_ref(),
     }
 }

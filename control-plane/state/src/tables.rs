@@ -1,5 +1,7 @@
 //! The ordered key-value store that the state machine reads: a trait, so that a simulation can replace RocksDB.
 
+use sluice_model::owner::Owner;
+
 /// An iterator over a scan's key-value pairs.
 pub type Rows<'a> = Box<dyn Iterator<Item = (Vec<u8>, Vec<u8>)> + 'a>;
 
@@ -21,6 +23,11 @@ pub trait Tables {
     fn scope(&self) -> Option<(&str, &dyn Tables)> {
         None
     }
+
+    /// If an operator without a team plans on this store, returns the owner among whose objects it resolves names.
+    fn name_owner(&self) -> Option<&Owner> {
+        None
+    }
 }
 
 impl<T: Tables + ?Sized> Tables for &T {
@@ -39,6 +46,10 @@ impl<T: Tables + ?Sized> Tables for &T {
     fn scope(&self) -> Option<(&str, &dyn Tables)> {
         (**self).scope()
     }
+
+    fn name_owner(&self) -> Option<&Owner> {
+        (**self).name_owner()
+    }
 }
 
 impl<T: Tables + ?Sized> Tables for std::sync::Arc<T> {
@@ -56,6 +67,10 @@ impl<T: Tables + ?Sized> Tables for std::sync::Arc<T> {
 
     fn scope(&self) -> Option<(&str, &dyn Tables)> {
         (**self).scope()
+    }
+
+    fn name_owner(&self) -> Option<&Owner> {
+        (**self).name_owner()
     }
 }
 

@@ -5,7 +5,7 @@
 use prost::Message;
 use sluice_model::{
     catalog::{TABLES, describe},
-    owner::Owner,
+    owner::{Owner, PLATFORM, ReadScope},
     team::{OwnershipRule, is_visible_to, owning_object, rule},
 };
 use sluice_proto::{
@@ -16,6 +16,7 @@ use sluice_proto::{
 use crate::{
     View,
     keys::{self, RowId},
+    name_filter::{Access, NameFilter},
     rows,
     tables::{Rows, Tables, prefix_end},
 };
@@ -29,15 +30,53 @@ pub struct TeamScope<T> {
 
 #[derive(Clone, Debug)]
 enum Scope {
-    /// Everything in the base: the view of operators without a team. No reference is resolved in it.
+    /// Everything in the base.
     All,
     Owner(Owner),
+    Names(NameFilter),
 }
 
 impl<T> TeamScope<T> {
     /// Returns `base` as a caller of `team` sees it. A caller without a team sees every owner's rows.
+    #[deprecated(note = "use `TeamScope::unfiltered`, and `with_reader` or `with_writer`")]
     pub fn new(base: T, team: Option<&str>) -> Self {
+        Self::from_optional_team(base, team)
+    }
+
+    /// Implements the deprecated functions, in which no team means all owners.
+    pub(crate) fn from_optional_team(base: T, team: Option<&str>) -> Self {
         Self { base, scope: team.map_or(Scope::All, |team| Scope::Owner(Owner::Team(team.into()))) }
+    }
+
+    /// Wraps `base` without hiding anything, for a node's own work.
+    pub fn unfiltered(base: T) -> Self {
+        Self { base, scope: Scope::All }
+    }
+
+    /// Returns the same store as a reader sees it.
+    #[must_use]
+    pub fn with_reader(self, reader: &ReadScope) -> Self {
+        if let ReadScope::Owner(owner) = reader {
+            return Self::for_owner(self.base, owner.clone());
+        }
+        Self::unfiltered(self.base)
+    }
+
+    /// Returns the same store as `owner` sees it while it makes a change. The platform reaches other owners' objects only by ID.
+    #[must_use]
+    pub fn with_writer(self, owner: Owner) -> Self {
+        if owner == Owner::Platform {
+            return self.with_filter(NameFilter::new(owner, Vec::new()));
+        }
+        Self::for_owner(self.base, owner)
+    }
+
+    pub(crate) fn with_filter(self, filter: NameFilter) -> Self {
+        Self { base: self.base, scope: Scope::Names(filter) }
+    }
+
+    pub(crate) fn name_filter(&self) -> Option<&NameFilter> {
+        if let Scope::Names(filter) = &self.scope { Some(filter) } else { None }
     }
 
     pub(crate) fn for_owner(base: T, owner: Owner) -> Self {
@@ -54,41 +93,72 @@ impl<T> TeamScope<T> {
 pub trait Rescope: Tables {
     /// Returns the same state as `team` sees it.
     #[must_use]
+    #[deprecated(note = "use `TeamScope::with_reader` or `TeamScope::with_writer`")]
     fn rescope(self, team: Option<&str>) -> Self;
 }
 
 impl<T: Tables> Rescope for TeamScope<T> {
     fn rescope(self, team: Option<&str>) -> Self {
-        Self::new(self.base, team)
+        Self::from_optional_team(self.base, team)
+    }
+}
+
+impl<T: Tables> TeamScope<T> {
+    /// Returns the store to filter. A scope replaces that of its base, instead of narrowing it.
+    fn source(&self) -> &dyn Tables {
+        match (&self.scope, self.base.scope()) {
+            (Scope::All, _) | (_, None) => &self.base,
+            (_, Some((_, unrestricted))) => unrestricted,
+        }
+    }
+
+    fn filtered(&self, access: Access, key: &[u8], value: Vec<u8>) -> Option<Vec<u8>> {
+        match &self.scope {
+            Scope::All => Some(value),
+            Scope::Owner(owner) => entry(owner, self.source(), key, value),
+            Scope::Names(filter) => filter.includes(self.source(), access, key, &value).then_some(value),
+        }
+    }
+
+    fn entries<'a>(&'a self, all: Rows<'a>) -> Rows<'a> {
+        Box::new(all.filter_map(|(key, value)| self.filtered(Access::Scan, &key, value).map(|value| (key, value))))
     }
 }
 
 impl<T: Tables> Tables for TeamScope<T> {
     fn get(&self, key: &[u8]) -> Option<Vec<u8>> {
-        let value = self.base.get(key)?;
-        let Scope::Owner(owner) = &self.scope else { return Some(value) };
-        entry(owner, &self.base, key, value)
+        self.filtered(Access::Key, key, self.source().get(key)?)
     }
 
     fn scan<'a>(&'a self, from: &[u8], to: &[u8]) -> Rows<'a> {
-        let Scope::Owner(owner) = &self.scope else { return self.base.scan(from, to) };
-        let indexed = owner.team().and_then(|team| TeamFilter { team, base: &self.base }.indexed_scan(from, to));
-        indexed.unwrap_or_else(|| entries(owner, &self.base, self.base.scan(from, to)))
+        let base = self.source();
+        if let Scope::Owner(Owner::Team(team)) = &self.scope
+            && let Some(indexed) = (TeamFilter { team, base }).indexed_scan(from, to)
+        {
+            return indexed;
+        }
+        self.entries(base.scan(from, to))
     }
 
     fn scan_back<'a>(&'a self, from: &[u8], to: &[u8]) -> Rows<'a> {
-        let Scope::Owner(owner) = &self.scope else { return self.base.scan_back(from, to) };
-        entries(owner, &self.base, self.base.scan_back(from, to))
+        self.entries(self.source().scan_back(from, to))
     }
 
     fn scope(&self) -> Option<(&str, &dyn Tables)> {
-        let Scope::Owner(owner) = &self.scope else { return self.base.scope() };
-        Some((owner.name(), &self.base as &dyn Tables))
+        match &self.scope {
+            Scope::All => self.base.scope(),
+            Scope::Owner(owner) => Some((owner.name(), self.source())),
+            Scope::Names(_) => Some((PLATFORM, self.source())),
+        }
     }
-}
 
-fn entries<'a>(owner: &'a Owner, base: &'a dyn Tables, all: Rows<'a>) -> Rows<'a> {
-    Box::new(all.filter_map(move |(key, value)| entry(owner, base, &key, value).map(|value| (key, value))))
+    fn name_owner(&self) -> Option<&Owner> {
+        match &self.scope {
+            Scope::All => self.base.name_owner(),
+            Scope::Owner(_) => None,
+            Scope::Names(filter) => Some(&filter.owner),
+        }
+    }
 }
 
 /// Returns the value of a row or index entry as `owner` sees it.
@@ -186,6 +256,7 @@ impl<'a> TeamFilter<'a> {
         } else if table == Table::Account {
             let team = View(self.base).team_settings(self.team).unwrap_or_default();
             edited(value, |account: &mut Account| {
+                account.default_credential = team.default_credential.clone().or(account.default_credential.take());
                 account.default_credential.take_if(|_| !team.allow_default_credential());
                 account.relay_services.retain(|_| team.allow_relay());
             })

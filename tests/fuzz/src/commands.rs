@@ -156,6 +156,7 @@ fn access() -> Vec<command::Kind> {
             name: "ann".into(),
             token_hash: Some(vec![2; 32].into()),
             certificate: Some(OperatorCertificate { serial: "0a".into(), expires_ms: NOW_MS }),
+            team_id: String::new(),
         }),
         command::Kind::DeleteOperator(DeleteOperator { stamp: stamp(None), name: "ann".into() }),
         command::Kind::RecordCalls(RecordCalls { stamp: stamp(None), entries: vec![entry] }),

@@ -88,6 +88,8 @@ fn touched(command: &Command) -> (Vec<String>, usize) {
         Some(Kind::GrantUsage(grant)) => {
             Some(format!("leave api key {} {} requests in usage plan {}", grant.key_id, grant.left, grant.plan_id))
         }
+        // The ID is omitted too, because it is a hash against which a guessed identity can be tested.
+        Some(Kind::EraseCaller(erase)) => Some(format!("erase a caller from {} usage plans", erase.plan_ids.len())),
         Some(Kind::Restore(restore)) => Some(format!("restore the configuration as generation {}", restore.generation)),
         Some(
             Kind::StageRestore(_)

@@ -223,6 +223,7 @@ fn execute<T: Tables + ?Sized>(run: &mut Transaction<'_, '_, T>, command: &Comma
         Some(Kind::Probe(command)) => run.probe(&command.text),
         Some(Kind::SettleUsage(command)) => run.settle_usage(command),
         Some(Kind::GrantUsage(command)) => run.grant_usage(command),
+        Some(Kind::EraseCaller(command)) => run.erase_caller(command),
         Some(Kind::FoundCluster(_)) | None => rejection::reject(Code::Invalid, "expected a known command"),
     }
 }

@@ -3,7 +3,7 @@
 //! The last admin whose token never expires cannot be deleted. Roles and expiry are enforced when a call is authorized, not here.
 
 use prost::Message;
-use sluice_model::limits;
+use sluice_model::{limits, owner::OwnerId};
 use sluice_proto::raft::{ChangeOperator, ClusterRow, Operator, StoredRow, Table, rejected::Code};
 
 use super::{
@@ -42,7 +42,7 @@ impl<T: Tables + ?Sized> Transaction<'_, '_, T> {
         self.write_operator(&id, operator)
     }
 
-    /// Replaces an operator's token or certificate.
+    /// Replaces an operator's token or certificate, or records the ID of its team.
     pub(super) fn change_operator(&mut self, change: &ChangeOperator) -> StepResult {
         let id = named(Table::Operator, &change.name)?;
         if change.name == BOOTSTRAP {
@@ -56,6 +56,10 @@ impl<T: Tables + ?Sized> Transaction<'_, '_, T> {
         if let Some(certificate) = &change.certificate {
             operator.certificate_serial = certificate.serial.clone();
             operator.certificate_expires_ms = certificate.expires_ms;
+        }
+        // The name may have passed to another operator since the command was planned.
+        if operator.team_id.is_empty() && operator.team == OwnerId::name_in(&change.team_id) {
+            operator.team_id.clone_from(&change.team_id);
         }
         self.write_operator(&id, &operator)
     }

@@ -5,7 +5,10 @@
 use std::collections::BTreeMap;
 
 use prost::Message as _;
-use sluice_model::team::{kind_name, ownership_table, table_of_kind};
+use sluice_model::{
+    staging::legacy_origin,
+    team::{kind_name, ownership_table, table_of_kind},
+};
 use sluice_proto::{
     model::Ownership,
     raft::{StoredRow, Table, rejected::Code},
@@ -65,7 +68,9 @@ impl<T: Tables + ?Sized> Transaction<'_, '_, T> {
             let view = View(&*self.draft);
             let count = view.team_object_count(&team).saturating_add_signed(difference);
             let limit = view.team_settings(&team).and_then(|settings| settings.max_objects);
-            if let Some(limit) = limit.filter(|limit| difference > 0 && count > u64::from(*limit)) {
+            if let Some(limit) = limit.filter(|limit| difference > 0 && count > u64::from(*limit))
+                && !self.upgrades_legacy_row()
+            {
                 let message = format!("team {team} would own {count} objects, but its limit is {limit}");
                 return reject_row(Code::Capacity, &RowId::of_parts(Table::Team, &[&team]), message);
             }
@@ -78,6 +83,14 @@ impl<T: Tables + ?Sized> Transaction<'_, '_, T> {
             }
         }
         Ok(())
+    }
+
+    /// Returns whether the command records the owner of a bucket or parameter from before level 5. No limit may prevent that.
+    fn upgrades_legacy_row(&self) -> bool {
+        self.before.iter().any(|(id, before)| {
+            let is_legacy = |row: &StoredRow| legacy_origin(id.table, &row.name).is_some();
+            before.as_ref().is_some_and(is_legacy) && self.stored(id).is_some_and(|after| !is_legacy(&after))
+        })
     }
 }
 

@@ -6,8 +6,8 @@
 use prost::Message;
 use sluice_model::{check::usage_plan::callers::OTHER_CALLERS, limits, part};
 use sluice_proto::raft::{
-    GivenCredits, GrantUsage, QuotaRow, SettleUsage, Settlement, StoredRow, Table, UsageAnswer, UsageProcess, UsageRow,
-    rejected::Code,
+    EraseCaller, GivenCredits, GrantUsage, QuotaRow, SettleUsage, Settlement, StoredRow, Table, UsageAnswer,
+    UsageProcess, UsageRow, rejected::Code,
 };
 
 use super::{
@@ -182,6 +182,20 @@ impl<T: Tables + ?Sized> Transaction<'_, '_, T> {
             usage.lost = usage.lost.saturating_add(lost);
             usage.left = Some(left);
         });
+        Ok(())
+    }
+
+    /// Deletes a caller's usage and quota rows. The plans' numbers of callers stay as they are.
+    pub(super) fn erase_caller(&mut self, erase: &EraseCaller) -> StepResult {
+        let days = rows::usage_key_prefixes(self.draft, 1).concat();
+        for plan_id in &erase.plan_ids {
+            let daily = days.iter().map(|day| RowId::of_parts(Table::Usage, &[day, plan_id, &erase.caller_id]));
+            for id in std::iter::once(quota_id(plan_id, &erase.caller_id)?).chain(daily) {
+                if self.stored(&id).is_some() {
+                    self.draft.delete(keys::row(&id));
+                }
+            }
+        }
         Ok(())
     }
 

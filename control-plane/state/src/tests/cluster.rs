@@ -167,6 +167,7 @@ pub(super) fn stamped(mut kind: command::Kind, time_ms: u64, request: Option<Req
         command::Kind::DropRestore(command) => command.stamp = stamp,
         command::Kind::RemoveNode(command) => command.stamp = stamp,
         command::Kind::RecordPresence(command) => command.stamp = stamp,
+        command::Kind::EraseCaller(command) => command.stamp = stamp,
         command::Kind::HoldNode(command) => command.stamp = stamp,
         command::Kind::Probe(command) => command.stamp = stamp,
         command::Kind::SettleUsage(command) => command.stamp = stamp,

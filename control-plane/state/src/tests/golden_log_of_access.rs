@@ -59,7 +59,12 @@ impl Log {
         self.add(create(Some(operator("tim", "admin", 3, self.now_ms + 1))));
         let change = |name: &str, hash: Option<u8>, certificate: Option<OperatorCertificate>| {
             let token_hash = hash.map(|hash| vec![hash; 32].into());
-            Kind::ChangeOperator(ChangeOperator { stamp: None, name: name.to_owned(), token_hash, certificate })
+            Kind::ChangeOperator(ChangeOperator {
+                name: name.to_owned(),
+                token_hash,
+                certificate,
+                ..Default::default()
+            })
         };
         let certificate = || Some(OperatorCertificate { serial: "0a".to_owned(), expires_ms: 7 });
         self.add(change("ann", Some(4), None));

@@ -19,5 +19,6 @@ mod reset_time;
 mod restore;
 mod restore_history;
 mod rules;
+mod stamps;
 mod team_usage;
 mod usage;

@@ -31,7 +31,7 @@ fn delete(name: &str) -> Kind {
 fn change(name: &str, token: Option<&str>, serial: Option<&str>) -> Kind {
     let certificate = serial.map(|serial| OperatorCertificate { serial: serial.to_owned(), expires_ms: 9 });
     let token_hash = token.map(hash_of);
-    Kind::ChangeOperator(ChangeOperator { stamp: None, name: name.to_owned(), token_hash, certificate })
+    Kind::ChangeOperator(ChangeOperator { name: name.to_owned(), token_hash, certificate, ..Default::default() })
 }
 
 /// Returns an initialized cluster with a bootstrap token.

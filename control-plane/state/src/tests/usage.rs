@@ -239,6 +239,30 @@ fn a_full_plan_rejects_new_callers_until_its_period_ends_and_resets_nobody() {
 }
 
 #[test]
+fn erasing_a_caller_deletes_all_its_days_and_quotas_in_the_named_plans_only() {
+    let mut cluster = Cluster::founded();
+    done(cluster.apply(Kind::RaiseLevel(sluice_proto::raft::RaiseLevel { stamp: None, level: 5 })));
+    let id = |name: &str| format!("{}0", caller_id_prefix(name));
+    let reports = [("ann", "p1", DAY), ("ann", "p1", DAY + 40), ("ann", "p10", DAY), ("bob", "p1", DAY)];
+    for (number, (name, plan, day)) in (1..).zip(reports) {
+        let counts = settlement((1, 0, 1), 0, quota(10));
+        let report =
+            Settlement { plan_id: plan.into(), key_id: id(name), caller: name.into(), max_callers: 9, day, ..counts };
+        done(cluster.apply(batch("a", "1", number, report)));
+    }
+    let plans = |cluster: &Cluster, name: &str| -> Vec<String> {
+        cluster.view().callers_with_prefix(&caller_id_prefix(name)).into_keys().map(|(_, plan)| plan).collect()
+    };
+    assert_eq!(plans(&cluster, "ann"), ["p1", "p10"]);
+    let erase = sluice_proto::raft::EraseCaller { stamp: None, caller_id: id("ann"), plan_ids: vec!["p1".into()] };
+    done(cluster.apply(Kind::EraseCaller(erase)));
+    assert_eq!(plans(&cluster, "ann"), ["p10"]);
+    assert_eq!(plans(&cluster, "bob"), ["p1"]);
+    assert!(cluster.view().quota("p1", &id("ann")).is_none());
+    assert!(cluster.view().quota("p1", &id("bob")).is_some());
+}
+
+#[test]
 fn a_plan_without_a_quota_counts_and_old_days_are_forgotten() {
     let mut cluster = Cluster::founded();
     let day = u32::try_from(cluster.now_ms / DAY_MS).unwrap();

@@ -29,7 +29,7 @@ impl<T: Tables + ?Sized> View<T> {
             pending.extend(plan_ids.iter().map(|plan_id| (join_key(&[plan_id.as_str(), id]), id)));
         }
         // A team's scope would read on past every row of another team.
-        let unscoped = self.unscoped();
+        let unscoped = self.all_owners().0;
         let mut found: BTreeMap<String, u32> = BTreeMap::new();
         for day in days.rev() {
             let (prefix, end) = keys::rows_below(Table::Usage, format!("{}/", keys::day(day)).as_bytes());

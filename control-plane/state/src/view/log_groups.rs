@@ -37,7 +37,7 @@ impl<T: Tables + ?Sized> View<T> {
     /// Returns the cutoffs of the log group `name`, whichever team owns it. The age of events is measured at `expiry_ms`.
     pub fn log_cutoffs(&self, name: &str, expiry_ms: u64, now_ms: u64) -> LogCutoffs {
         let mut cutoffs = self.log_deletions(name, now_ms);
-        let expired_ms = self.unscoped().log_expiry_ms(name, expiry_ms);
+        let expired_ms = self.all_owners().0.log_expiry_ms(name, expiry_ms);
         match self.log_owner_ids(&self.ownership(Table::LogGroup, &row_key(name))) {
             None => cutoffs.all_ms = cutoffs.all_ms.max(expired_ms),
             Some(ids) => {

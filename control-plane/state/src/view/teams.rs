@@ -4,7 +4,7 @@ use std::sync::Arc;
 
 use prost::Message;
 use sluice_model::network::NetworkPolicy;
-use sluice_model::owner::{Owner, OwnerId, PLATFORM};
+use sluice_model::owner::{NameUse, Owner, OwnerId, PLATFORM, ReadScope, Selection};
 use sluice_model::team::{is_visible_to, kind_name, ownership_table, owning_object};
 use sluice_proto::{
     model::{Ownership, Team},
@@ -13,6 +13,7 @@ use sluice_proto::{
 
 use super::View;
 use crate::{
+    AllOwners,
     keys::{self, RowId},
     rows,
     tables::{Tables, prefix_end},
@@ -20,19 +21,71 @@ use crate::{
 };
 
 impl<T: Tables + ?Sized> View<T> {
-    /// Returns the team that this view is restricted to.
+    /// Returns the team whose members have this view.
     pub fn team(&self) -> Option<&str> {
         self.0.scope().map(|(owner, _)| owner).filter(|owner| *owner != PLATFORM)
     }
 
+    /// Returns the owner whose names this view resolves. An unrestricted view counts as the platform's.
+    pub fn scope_owner(&self) -> Owner {
+        self.0.name_owner().cloned().unwrap_or_else(|| Owner::from_name(self.team().unwrap_or_default()))
+    }
+
+    /// Returns whether the view's owner owns an object, and does not only share it.
+    pub fn owns(&self, table: Table, id: &str) -> bool {
+        self.scope_owner().owns(&self.ownership(table, id))
+    }
+
+    /// Returns whether the view's owner owns an object or has a share of it.
+    pub fn may_use(&self, table: Table, id: &str) -> bool {
+        self.scope_owner().may_use(&self.ownership(table, id))
+    }
+
+    /// Returns the ID with which the data of the view's owner is stamped.
+    pub fn scope_owner_id(&self) -> OwnerId {
+        self.team_id(self.scope_owner().name())
+    }
+
+    /// Returns whether a name that the view's owner gives selects an existing object.
+    pub fn selection(&self, table: Table, id: &str, name_use: NameUse) -> Selection {
+        self.scope_owner().selection(&self.ownership(table, id), name_use)
+    }
+
+    /// Reads a row of an object that the view's owner may refer to, even if a share does not let its members see that object.
+    pub fn get_referenced(&self, table: Table, id: &str) -> Option<super::StoredDocument> {
+        let key = [id];
+        self.get(table, &key).or_else(|| {
+            let (kind, object) = owning_object(table, &key)?;
+            self.may_refer(&self.scope_owner(), &self.ownership(kind, object)).then_some(())?;
+            self.all_owners().get(table, &key)
+        })
+    }
+
+    /// Returns whether the cluster has any team.
+    pub fn has_teams(&self) -> bool {
+        !self.all_owners().list::<&str>(Table::Team, &[], None, 1).items.is_empty()
+    }
+
+    /// Returns the rows of all owners, for listing and reading.
+    pub fn all_owners(&self) -> AllOwners<'_, T> {
+        AllOwners(View(Unscoped(&self.0)))
+    }
+
+    /// Returns the state as a reader sees it, whatever this view is restricted to.
+    pub fn for_reader(&self, reader: &ReadScope) -> View<TeamScope<Unscoped<'_, T>>> {
+        View(TeamScope::unfiltered(Unscoped(&self.0)).with_reader(reader))
+    }
+
     /// Returns a view of all teams' rows.
+    #[deprecated(note = "use `View::all_owners`")]
     pub fn unscoped(&self) -> View<Unscoped<'_, T>> {
         View(Unscoped(&self.0))
     }
 
     /// Returns the state as `team` sees it.
+    #[deprecated(note = "use `View::for_owner` or `View::for_reader`")]
     pub fn for_team(&self, team: Option<&str>) -> View<TeamScope<Unscoped<'_, T>>> {
-        View(TeamScope::new(Unscoped(&self.0), team))
+        View(TeamScope::from_optional_team(Unscoped(&self.0), team))
     }
 
     /// Returns the objects that `owner` has or shares, whatever this view is restricted to.
@@ -42,10 +95,10 @@ impl<T: Tables + ?Sized> View<T> {
 
     /// Returns the view in which the references of an object are resolved: that of its owner, whoever makes the call.
     ///
-    /// A view that is already restricted stays as it is, because the objects that its change creates have no recorded owner yet.
+    /// A member's view stays as it is, because the objects that its change creates have no recorded owner yet.
     pub fn for_holder(&self, table: Table, id: &str) -> View<TeamScope<&T>> {
-        View(match self.0.scope() {
-            Some(_) => TeamScope::new(&self.0, None),
+        View(match self.team() {
+            Some(_) => TeamScope::unfiltered(&self.0),
             None => TeamScope::for_owner(&self.0, self.owner(table, id)),
         })
     }
@@ -67,10 +120,12 @@ impl<T: Tables + ?Sized> View<T> {
     pub fn ownership(&self, table: Table, id: &str) -> Ownership {
         kind_name(table)
             .and_then(|kind| self.unscoped_document(ownership_table(table), &[kind, id]))
+            .or_else(|| self.legacy_ownership(table, id, |stack| self.ownership(Table::Stack, stack).team))
             .unwrap_or_default()
     }
 
     /// Returns the team that owns a row or its parent.
+    #[deprecated(note = "use `View::owner`")]
     pub fn owner_of<S: AsRef<str>>(&self, table: Table, key: &[S]) -> Option<String> {
         let (table, id) = owning_object(table, key)?;
         Some(self.ownership(table, id).team).filter(|team| !team.is_empty())
@@ -96,7 +151,7 @@ impl<T: Tables + ?Sized> View<T> {
 
     /// Returns the network limits of the team that owns an object.
     pub fn network_policy(&self, table: Table, id: &str) -> Option<Arc<NetworkPolicy>> {
-        Some(Arc::new(NetworkPolicy::from_team(&self.team_settings(&self.owner_of(table, &[id])?)?)))
+        Some(Arc::new(NetworkPolicy::from_team(&self.team_settings(self.owner(table, id).team()?)?)))
     }
 
     /// Returns the sorted IDs of the objects in `table` that the members of `team` see.

@@ -10,7 +10,7 @@ use super::{StoredDocument, View};
 use crate::{
     keys::{self, RowId},
     quota, rows,
-    tables::Tables,
+    tables::{Tables, prefix_end},
 };
 
 /// The number of quota rows to read per page.
@@ -122,6 +122,24 @@ impl<T: Tables + ?Sized> View<T> {
                 let row: UsageRow = rows::decode(stored.bytes);
                 let id = key.pop().filter(|id| id.starts_with(&prefix) && row.key_name == identity);
                 found.extend(id.map(|id| (id, row.caller_source)));
+            }
+        }
+        found
+    }
+
+    /// Returns the first stored row with an identity for each plan and each caller whose ID starts with `prefix`, by the IDs of the caller
+    /// and the plan. The search covers all days and deleted plans.
+    pub fn callers_with_prefix(&self, prefix: &str) -> BTreeMap<(String, String), UsageRow> {
+        let mut found = BTreeMap::<_, UsageRow>::new();
+        for key in rows::usage_key_prefixes(&self.0, 2) {
+            let from = keys::row(&RowId::of_parts(Table::Usage, &[key[0].as_str(), key[1].as_str(), prefix]));
+            for (row_key, _) in self.0.scan(&from, &prefix_end(&from)) {
+                let Some(id) = keys::row_of(&row_key) else { continue };
+                let caller_id = id.parts().pop().unwrap_or_default();
+                let row = found.entry((caller_id, key[1].clone())).or_default();
+                if row.key_name.is_empty() {
+                    *row = self.document(&id).unwrap_or_default();
+                }
             }
         }
         found

@@ -50,6 +50,7 @@ pub(super) async fn certify<R: Replica>(
     };
     // Without a request id: a repetition has a certificate of its own.
     let command = ChangeOperator {
+        team_id: String::new(),
         stamp: Some(call.stamp(admin.replica.now_ms(), None)),
         name: message.name.clone(),
         token_hash: None,

@@ -40,6 +40,7 @@ pub(super) async fn create<R: Replica>(
     let (token, request_id) = (token(admin, call, &request)?, request.id.clone());
     let time_ms = admin.replica.now_ms();
     let operator = Operator {
+        team_id: String::new(),
         name: message.name.clone(),
         role: message.role.clone(),
         team: message.team.clone(),
@@ -67,6 +68,7 @@ pub(super) async fn rotate<R: Replica>(
     let time_ms = admin.replica.now_ms();
     let hash = token_hash(token.expose()).as_bytes().to_vec();
     let command = ChangeOperator {
+        team_id: String::new(),
         stamp: Some(call.stamp(time_ms, Some(request))),
         name: message.name.clone(),
         token_hash: Some(hash.into()),

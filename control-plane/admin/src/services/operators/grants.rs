@@ -187,6 +187,7 @@ fn grant_row(
 ) -> Result<RowChange, AdminError> {
     check_capacity(view, &key.access_key_id)?;
     let grant = ManagementGrant {
+        team_id: String::new(),
         access_key_id: key.access_key_id.clone(),
         role: role.as_str().to_owned(),
         key_fingerprint: grants::fingerprint(view, key),
