@@ -133,6 +133,7 @@ pub use snapshot::{
     catch_panic::caught,
     connection_access::{MANAGE_CONNECTIONS, connections_arn},
     map_rows::MapRows,
+    owner::OwnerSnapshot,
     standalone::compile_entries,
 };
 pub use stage::{

@@ -6,15 +6,16 @@ pub(crate) mod catch_panic;
 mod changes;
 mod cloud_map;
 pub(crate) mod connection_access;
+mod deprecated;
 mod function_calls;
 pub(crate) mod map_rows;
+pub(crate) mod owner;
 pub(crate) mod standalone;
 
 use std::sync::Arc;
 
 use ahash::AHashMap;
 use sluice_model::{AwsAccount, Diagnostics, Revision, part::LookupHash};
-use sluice_proto::raft::Table;
 
 use crate::{
     auth::iam::Identities,
@@ -158,29 +159,9 @@ impl Snapshot {
         self.callees.functions.queue_sources()
     }
 
-    /// Returns an event source mapping of `function`, if it is enabled.
-    pub fn queue_source(&self, function: &str, id: u64) -> Option<&Arc<QueueSource>> {
-        self.callees.functions.queue_source(function, id)
-    }
-
-    /// Returns the credentials for AWS services.
+    /// Returns the platform's credentials for AWS services.
     pub fn credentials(&self) -> &Credentials {
         &self.callees.credentials
-    }
-
-    /// Returns the credentials that a function can use. In a cluster with teams, a function that is not in this snapshot has none, because
-    /// its team is not known.
-    pub fn function_credentials(&self, name: &str) -> Credentials {
-        if self.teams.is_empty() || self.has_function(name) {
-            self.callees.credentials.in_scope(self.teams.scope(Table::Function, name))
-        } else {
-            Credentials::default()
-        }
-    }
-
-    /// Returns whether a function exists.
-    pub fn has_function(&self, name: &str) -> bool {
-        self.callees.functions.contains(name)
     }
 
     /// Returns whether a VPC link exists.

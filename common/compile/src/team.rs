@@ -9,7 +9,7 @@ use prost::Message as _;
 use sluice_limit::EnforcementPolicy;
 use sluice_model::{
     network::NetworkPolicy,
-    owner::{Owner, OwnerId},
+    owner::{Owner, OwnerId, PLATFORM},
     team::table_of_kind,
 };
 use sluice_proto::{
@@ -20,12 +20,20 @@ use sluice_proto::{
 use crate::{
     hash::hash128,
     input::rows::{RowChange, Rows},
+    integration::function::version::LocalFunction,
     throttle::{Throttle, ThrottleId, limit_from},
 };
 
 /// The tables whose owners data nodes check.
-const CHECKED: [Table; 6] =
-    [Table::RestApi, Table::Function, Table::Credential, Table::VpcLink, Table::IamRole, Table::IamUser];
+const CHECKED: [Table; 7] = [
+    Table::RestApi,
+    Table::Function,
+    Table::Credential,
+    Table::VpcLink,
+    Table::IamRole,
+    Table::IamUser,
+    Table::DomainName,
+];
 
 /// The limits of one team.
 #[derive(Debug)]
@@ -43,6 +51,7 @@ pub struct CompiledTeam {
     /// The addresses that its integrations may reach.
     pub network: Arc<NetworkPolicy>,
     allows_default_credential: bool,
+    default_credential: Option<String>,
     /// False until the upgrade to feature level 4 has recorded the team's references across owners as shares.
     pub(crate) is_upgraded: bool,
 }
@@ -59,6 +68,7 @@ impl CompiledTeam {
             processes_max: team.max_function_processes.map(|count| count as usize),
             network: Arc::new(NetworkPolicy::from_team(team)),
             allows_default_credential: team.allow_default_credential(),
+            default_credential: team.default_credential.clone(),
             is_upgraded: !team.id.is_empty(),
         }
     }
@@ -127,6 +137,13 @@ impl Teams {
         self.owner(Table::Function, name)
     }
 
+    /// Returns whether a function can have no process, because its reserved concurrency or its team's limit is 0.
+    pub fn is_disabled(&self, function: &LocalFunction) -> bool {
+        let team = self.function_owner(&function.document.function_name);
+        function.document.reserved_concurrent_executions == Some(0)
+            || team.is_some_and(|team| team.processes_max == Some(0))
+    }
+
     /// Returns the team that owns a VPC link.
     pub fn link_owner(&self, id: &str) -> Option<&Arc<CompiledTeam>> {
         self.owner(Table::VpcLink, id)
@@ -160,6 +177,15 @@ impl Teams {
         self.ownership(table, id).map_or(&[], |ownership| &ownership.callers)
     }
 
+    /// Returns the scope of the owner with this ID. A later team of the same name has another ID.
+    pub(crate) fn scope_by_id(&self, id: &OwnerId) -> Option<ReferenceScope> {
+        if id.as_str() == PLATFORM {
+            return Some(ReferenceScope::without_team(self));
+        }
+        let team = self.0.by_name.get(OwnerId::name_in(id.as_str())).filter(|team| team.id == *id)?;
+        Some(ReferenceScope { teams: self.clone(), team: Some(Arc::clone(team)) })
+    }
+
     /// Returns the scope in which the references of an object are resolved.
     pub(crate) fn scope(&self, table: Table, id: &str) -> ReferenceScope {
         ReferenceScope { teams: self.clone(), team: self.owner(table, id).cloned() }
@@ -176,7 +202,7 @@ fn checked_object(key: &[u8]) -> Option<(Table, &str)> {
     Some((table_of_kind(kind).filter(|table| CHECKED.contains(table))?, id))
 }
 
-/// The objects that one owner can refer to. The default scope has no teams, so it includes every object.
+/// The objects that one owner can refer to. The default is the platform of a cluster without teams, which no snapshot uses.
 #[derive(Debug, Clone, Default)]
 pub(crate) struct ReferenceScope {
     pub(crate) teams: Teams,
@@ -186,6 +212,14 @@ pub(crate) struct ReferenceScope {
 impl ReferenceScope {
     pub(crate) fn without_team(teams: &Teams) -> Self {
         Self { teams: teams.clone(), team: None }
+    }
+
+    pub(crate) fn team(&self) -> Option<&Arc<CompiledTeam>> {
+        self.team.as_ref()
+    }
+
+    pub(crate) fn owns(&self, table: Table, id: &str) -> bool {
+        self.teams.owner_name(table, id) == self.team_name()
     }
 
     pub(crate) fn team_name(&self) -> Option<Arc<str>> {
@@ -201,6 +235,11 @@ impl ReferenceScope {
     pub(crate) fn includes_function(&self, name: &str) -> bool {
         let mut teams = self.team.iter().chain(self.teams.function_owner(name));
         self.includes(Table::Function, name) || teams.any(|team| !team.is_upgraded)
+    }
+
+    /// Returns the name of the credential that replaces the account's default for this owner.
+    pub(crate) fn own_default_credential(&self) -> Option<&str> {
+        self.team.as_ref()?.default_credential.as_deref()
     }
 
     pub(crate) fn includes_default_credential(&self) -> bool {

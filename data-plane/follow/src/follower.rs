@@ -236,7 +236,7 @@ impl Follower {
         let reporter =
             UsageReporter::<T>::new(cluster_id, data_dir, threads, usage, refills.credits, connection.clone(), metrics);
         let settlement = FinalSettlement::default();
-        let reporting = reporter.run(self.stop.clone(), settlement.clone());
+        let reporting = reporter.run(self.stop.clone(), settlement.clone(), refills.flushes);
         // Sharing ends last, because the final usage report needs its stream to find the leader.
         let stop_sharing = CancellationToken::new();
         let sharing_guard = stop_sharing.clone().drop_guard();

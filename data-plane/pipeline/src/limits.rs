@@ -23,6 +23,7 @@ use std::{
 use ahash::AHashMap;
 use sluice_compile::{CallerIdentity, KeyUsage, Throttle, ThrottleId};
 use sluice_limit::{EnforcementPolicy, Limit, Shortage, TokenBucket};
+use sluice_model::owner::OwnerId;
 
 /// The maximum number of token buckets on one node.
 pub const BUCKETS_MAX: usize = 4 * 1024 * 1024;
@@ -81,6 +82,11 @@ pub trait Limits {
     /// Returns whether a caller's bucket exists or may be created. Callers must not displace the buckets of other limits.
     fn has_caller_capacity(&self, _bucket: ThrottleId) -> bool {
         true
+    }
+
+    /// Like [`Self::has_caller_capacity`], but within the fair share of one of the cluster's owners.
+    fn claim_caller_bucket(&self, bucket: ThrottleId, _owner: &OwnerId, _owner_count: usize) -> bool {
+        self.has_caller_capacity(bucket)
     }
 
     /// Frees the state of rate limits that have not been used recently. Call it about once a second.

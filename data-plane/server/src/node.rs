@@ -437,7 +437,7 @@ fn export_function_metrics(
     let (source, pruned) = (Arc::clone(&shared.source), metrics.clone());
     tasks.spawn(every(Duration::from_secs(1), stop.clone(), move || {
         if let Some(served) = source.load() {
-            pruned.retain(|name| served.snapshot.has_function(name));
+            pruned.retain(|name| served.snapshot.for_function(name).is_some());
         }
         if !is_reported {
             drop(pruned.take_series());

@@ -15,7 +15,7 @@ use bytes::Bytes;
 use futures_util::future::BoxFuture;
 use http::{Method, Response, StatusCode, header::HOST};
 use http_body_util::{BodyExt as _, LengthLimitError, Limited};
-use sluice_compile::{CompiledStage, LocalFunction, Snapshot};
+use sluice_compile::{CompiledStage, LocalFunction, OwnerSnapshot, Snapshot};
 use sluice_function::{
     ExtraEnvironment, LoopbackCall, LoopbackEndpoint, LoopbackListener, LoopbackService, PLACEHOLDER_KEY,
     has_own_credentials,
@@ -73,7 +73,7 @@ impl FunctionEndpoint {
 
     async fn serve(&self, call: LoopbackCall) -> Response<Bytes> {
         let forbidden = |message: &str| error(StatusCode::FORBIDDEN, "ForbiddenException", message);
-        let LoopbackCall { served, function, path, head: parts, body, .. } = call;
+        let LoopbackCall { served, owner, function, path, head: parts, body, .. } = call;
         let function = &function.document.function_name;
         let Some((_, stages)) = self.configuration() else { return gone() };
         let Some(connection_id) = connection_id_in_path(&path) else {
@@ -85,14 +85,14 @@ impl FunctionEndpoint {
         if parts.method == Method::OPTIONS {
             // An authentic ID suffices, because `domainName` is whichever name or address the client connected to.
             let host = parts.headers.get(HOST).and_then(|host| host.to_str().ok()).unwrap_or_default();
-            let is_local = stage.is_some() || is_own_host(&served.snapshot, &stages, host);
+            let is_local = stage.is_some() || is_own_host(&served.snapshot, &owner, &stages, host);
             let mut response = Response::default();
             *response.status_mut() = if is_local { StatusCode::NO_CONTENT } else { StatusCode::MISDIRECTED_REQUEST };
             return response;
         }
         let Some(stage) = stage else { return gone() };
         let (api_id, stage_name, method) = (&*stage.api_id, &*stage.name, &parts.method);
-        if !served.snapshot.function_may_manage_connections(function, stage, method.as_str(), now_seconds()) {
+        if !owner.may_manage_connections(function, stage, method.as_str(), now_seconds()) {
             return forbidden(&format!(
                 "The function {function} may not manage the connections of {api_id}/{stage_name}. It must be an \
                  integration of that stage or have a role that allows execute-api:ManageConnections, and its role \
@@ -141,12 +141,9 @@ impl ExtraEnvironment for FunctionEndpoint {
     /// Returns the endpoint URL and, if needed, dummy AWS credentials. A function that may not manage any stage's connections gets neither.
     fn variables(&self, function: &LocalFunction) -> Vec<(&'static str, String)> {
         let Some((served, stages)) = self.configuration() else { return Vec::new() };
-        let (name, now) = (&function.document.function_name, now_seconds());
-        let may_manage = |stage: &Arc<CompiledStage>| {
-            let is_allowed = |method| served.snapshot.function_may_manage_connections(name, stage, method, now);
-            ["POST", "GET", "DELETE"].into_iter().any(is_allowed)
-        };
-        if !stages.iter().any(may_manage) {
+        let Some(owner) = served.snapshot.for_process(function) else { return Vec::new() };
+        let name = &function.document.function_name;
+        if !stages.iter().any(|stage| may_manage(&owner, name, stage)) {
             return Vec::new();
         }
         let url = self.loopback.url(&served.snapshot, function);
@@ -158,11 +155,19 @@ impl ExtraEnvironment for FunctionEndpoint {
     }
 }
 
-/// Returns whether `host` is a custom domain of the cluster, or the default host of one of its WebSocket APIs.
-fn is_own_host(snapshot: &Snapshot, stages: &Stages, host: &str) -> bool {
+fn may_manage(owner: &OwnerSnapshot, function: &str, stage: &CompiledStage) -> bool {
+    let now = now_seconds();
+    ["POST", "GET", "DELETE"].into_iter().any(|method| owner.may_manage_connections(function, stage, method, now))
+}
+
+/// Returns whether `host` is a custom domain, or the default host of a WebSocket API, that `owner` can refer to. Another owner's must not
+/// capture calls to an outside API.
+fn is_own_host(snapshot: &Snapshot, owner: &OwnerSnapshot, stages: &Stages, host: &str) -> bool {
     let host = host.rsplit_once(':').map_or(host, |(name, _)| name);
     let api_id = host.split_once(".execute-api.").map(|(api_id, _)| api_id);
-    stages.iter().any(|stage| Some(&*stage.api_id) == api_id) || snapshot.domains.find(host).is_some()
+    let mut named = stages.iter().filter(|stage| Some(&*stage.api_id) == api_id);
+    named.any(|stage| owner.includes_api(&stage.api_id))
+        || snapshot.domains.find(host).is_some_and(|domain| owner.includes_domain(&domain.name))
 }
 
 fn web_socket_stages(snapshot: &Snapshot) -> Stages {

@@ -95,7 +95,7 @@ impl UserPools {
     /// Only an admin's settings determine the result, so no team can redirect a pool. A pool that could be on AWS is never redirected,
     /// because an emulator's signing key may be public.
     pub(crate) fn emulated(&self, url: &str, credentials: &Credentials) -> Option<Issuer> {
-        let credential = credentials.cluster_default().filter(|_| self.has_outside_pools)?;
+        let credential = credentials.owner_default().filter(|_| self.has_outside_pools)?;
         let (host, id) = url.strip_prefix("https://cognito-idp.")?.split_once('/')?;
         let ((region, domain), (_, random)) = (host.split_once('.')?, id.rsplit_once('_')?);
         let is_plain = id.bytes().all(|byte| byte.is_ascii_alphanumeric() || b"-_".contains(&byte));

@@ -224,9 +224,12 @@ impl Credentials {
         self.by_name.get(name).filter(|_| self.scope.includes(Table::Credential, name)).cloned()
     }
 
-    /// Returns the default credential, even to an owner who may not sign with it.
-    pub(crate) fn cluster_default(&self) -> Option<&CompiledCredential> {
-        self.default.as_deref()
+    /// Returns the owner's default credential, even if the owner may not sign with it. A team's own never falls back to the account's.
+    pub(crate) fn owner_default(&self) -> Option<&Arc<CompiledCredential>> {
+        match self.scope.own_default_credential() {
+            Some(name) => self.by_name.get(name)?.as_ref(),
+            None => self.default.as_ref(),
+        }
     }
 
     /// Returns the credential of this name.
@@ -236,7 +239,8 @@ impl Credentials {
 
     /// Returns the credential with the role's name, or else the default.
     pub fn for_role(&self, role: &str) -> Option<Arc<CompiledCredential>> {
-        self.visible(role).unwrap_or_else(|| self.default.clone().filter(|_| self.scope.includes_default_credential()))
+        let default = || self.owner_default().filter(|_| self.scope.includes_default_credential()).cloned();
+        self.visible(role).unwrap_or_else(default)
     }
 
     /// Returns the credential of a function's role, or else the default. The caller must check [`CompiledCredential::is_for_functions`].

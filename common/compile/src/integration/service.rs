@@ -105,7 +105,8 @@ impl StagedService {
         let endpoint = credential.endpoint(endpoint_key, target.region);
         target.check_credential(credentials.restrictions(&credential), endpoint)?;
         // A shared endpoint needs the bucket of BUCKET.s3 in the path. A role's own S3 endpoint may already name its bucket.
-        let is_shared = credential.is_default() || endpoint == credential.endpoint("*", target.region);
+        let is_default = credential.is_default() || credentials.owner_default() == Some(&credential);
+        let is_shared = is_default || endpoint == credential.endpoint("*", target.region);
         let bucket = target.service.subdomain.filter(|_| is_shared && target.service.name == "s3");
         let with_bucket = endpoint.zip(bucket).map(|(endpoint, bucket)| format!("{endpoint}/{bucket}"));
         let proxy = self.call(&target, with_bucket.as_deref().or(endpoint))?;

@@ -126,7 +126,7 @@ fn compile_changes(
     let (callees, reuse) = match &changed {
         ChangedCallees::Nothing => (previous.callees.clone(), Reuse::All),
         ChangedCallees::Functions(names) => {
-            (previous.callees.with_functions(rows, credentials, names), Reuse::Unlinked)
+            (previous.callees.with_functions(rows, credentials, &teams, names), Reuse::Unlinked)
         }
         ChangedCallees::Any => (Callees::of(rows, credentials, &teams), Reuse::Unlinked),
     };

@@ -3,11 +3,11 @@
 use std::borrow::Cow;
 
 use sluice_policy::{Asked, Facts, Verdict};
+use sluice_proto::raft::Table;
 
 use crate::{
-    snapshot::Snapshot,
+    snapshot::owner::OwnerSnapshot,
     stage::{CompiledIntegration, CompiledStage},
-    team::crosses_teams,
 };
 
 /// The IAM action of all `@connections` requests.
@@ -35,21 +35,18 @@ impl Facts for FunctionFacts<'_> {
     }
 }
 
-impl Snapshot {
-    /// Returns whether a Lambda function may call the stage's `@connections` API. The stage's own integrations may do so unless their role
+impl OwnerSnapshot {
+    /// Returns whether the owner's function may call the stage's `@connections` API. The stage's own integrations may do so unless their role
     /// denies it. Other functions need an explicit allow, which does not reach beyond their team.
     ///
     /// `method` is the HTTP method, and `now` is in Unix seconds.
-    pub fn function_may_manage_connections(
-        &self,
-        function: &str,
-        stage: &CompiledStage,
-        method: &str,
-        now: u64,
-    ) -> bool {
-        let team = self.teams.function_owner(function).map(|team| &*team.name);
-        let is_foreign = crosses_teams(team, self.teams.api_owner(&stage.api_id).map(|team| &*team.name));
-        let role = self.callees.functions.role_name(function).and_then(|name| self.identities.role(name, team));
+    pub fn may_manage_connections(&self, function: &str, stage: &CompiledStage, method: &str, now: u64) -> bool {
+        if !self.owns_function(function) {
+            return false;
+        }
+        let team = self.scope.team_name();
+        let is_foreign = team.is_some() && !self.scope.owns(Table::RestApi, &stage.api_id);
+        let role = self.functions.role_name(function).and_then(|name| self.identities.role(name, team.as_deref()));
         let verdict = role.map_or(Verdict::Silent, |role| {
             let facts = FunctionFacts { role_arn: &role.arn, now };
             role.judge(&Asked { action: MANAGE_CONNECTIONS, resource: &connections_arn(stage, method), facts: &facts })

@@ -1,6 +1,4 @@
-//! The identity of a local function, and its invocations of other functions.
-
-use std::sync::Arc;
+//! A local function's invocations of other functions.
 
 use sluice_model::{
     Diagnostic,
@@ -9,23 +7,12 @@ use sluice_model::{
 use sluice_proto::raft::Table;
 
 use crate::{
-    auth::{function_access::InvocationSource, iam::Identity},
+    auth::function_access::InvocationSource,
     integration::function::{direct::DirectInvocation, version::LocalFunction},
-    snapshot::Snapshot,
+    snapshot::owner::OwnerSnapshot,
 };
 
-impl Snapshot {
-    /// Returns a version of a local function.
-    pub fn function_version(&self, name: &str, version: &str) -> Option<Arc<LocalFunction>> {
-        self.callees.functions.version(name, version)
-    }
-
-    /// Returns a function's IAM role, if the role exists and has the function's owner.
-    pub fn function_role(&self, function: &LocalFunction) -> Option<&Identity> {
-        let team = self.teams.function_owner(&function.document.function_name);
-        self.identities.role(role_name(&function.document)?, team.map(|team| &*team.name))
-    }
-
+impl OwnerSnapshot {
     /// Authorizes and resolves `caller`'s invocation of the function `name`. `now` is in Unix seconds.
     ///
     /// # Errors
@@ -37,20 +24,21 @@ impl Snapshot {
         qualifier: Option<&str>,
         now: u64,
     ) -> Result<DirectInvocation, Diagnostic> {
-        if self.has_function(name) {
-            self.authorize_function_call(caller, name, qualifier, now).map_err(|reason| {
-                let role = role_name(&caller.document).unwrap_or_default();
-                let message = format!(
-                    "User: {} is not authorized to perform: lambda:InvokeFunction on resource: {} because {reason}",
-                    caller.account.session_arn(role, &caller.document.function_name),
-                    arn(&caller.account, name, qualifier)
-                );
-                Diagnostic::error(DirectInvocation::DENIED, "", message)
-            })?;
+        if !self.has_function(name) {
+            return Err(DirectInvocation::missing(caller, name, qualifier));
         }
-        // The credentials' own scope has the teams of the revision at which they last changed.
-        let credentials = self.credentials().in_scope(self.teams.scope(Table::Function, name));
-        self.callees.functions.resolve_direct(caller, name, qualifier, &credentials)
+        self.authorize_function_call(caller, name, qualifier, now).map_err(|reason| {
+            let role = role_name(&caller.document).unwrap_or_default();
+            let message = format!(
+                "User: {} is not authorized to perform: lambda:InvokeFunction on resource: {} because {reason}",
+                caller.account.session_arn(role, &caller.document.function_name),
+                arn(&caller.account, name, qualifier)
+            );
+            Diagnostic::error(DirectInvocation::DENIED, "", message)
+        })?;
+        // A remote function signs with its own owner's credential.
+        let credentials = self.credentials().in_scope(self.scope.teams.scope(Table::Function, name));
+        self.functions.resolve_direct(caller, name, qualifier, &credentials)
     }
 
     /// The error is the reason for the denial.
@@ -65,10 +53,8 @@ impl Snapshot {
             "the calling function has no IAM role in the cluster; create a role that allows the action, in the function's team, \
              and pass it to `sluice function set NAME --role`",
         )?;
-        let scope = self.teams.scope(Table::Function, &caller.document.function_name);
-        let permission = self.callees.functions.direct_permission(name, qualifier, &role.arn, &scope);
-        let permission =
-            permission.ok_or("the function belongs to another owner; an admin can run `sluice team share`")?;
+        let permission = self.functions.direct_permission(name, qualifier, &role.arn, &self.scope);
+        let permission = permission.ok_or("no policy allows it")?;
         let source = InvocationSource { account: &caller.account, api_id: "", path: "", caller: Some(role), now };
         permission.authorize(&source, Some(role)).map_err(|_| {
             if role.is_foreign_to(permission.function_team.as_deref()) {

@@ -26,7 +26,7 @@ use crate::{
         service,
         vpc_link::{self, VpcLinks},
     },
-    team::Teams,
+    team::{ReferenceScope, Teams},
 };
 
 /// The cluster-wide resources that stages refer to. Cheap to clone.
@@ -58,9 +58,13 @@ impl Callees {
         let account = AwsAccount::from_row(account_row);
         let credentials =
             Credentials::with_teams(rows.rows(Table::Credential).map(|(_, row)| row), key, account_row, teams);
+        let links = VpcLinks::of(rows.rows(Table::VpcLink).map(|(_, row)| row)).with_cloud_map(&credentials, &account);
+        let functions = Functions::open(rows.rows(Table::Function).map(|(_, row)| row), key, &account);
+        // Code that selects no owner finds only what the platform can refer to.
+        let platform = ReferenceScope::without_team(teams);
         Self {
-            links: VpcLinks::of(rows.rows(Table::VpcLink).map(|(_, row)| row)).with_cloud_map(&credentials, &account),
-            functions: Functions::open(rows.rows(Table::Function).map(|(_, row)| row), key, &account),
+            links: links.in_scope(platform.clone()),
+            functions: functions.in_scope(platform),
             pools: UserPools::of(account_row),
             credentials,
             account,
@@ -86,10 +90,17 @@ impl Callees {
     }
 
     /// Returns a copy with the Lambda functions in `names` reloaded from `rows`.
-    pub(crate) fn with_functions(&self, rows: &dyn Rows, key: &CredentialKey, names: &FunctionNames) -> Self {
+    pub(crate) fn with_functions(
+        &self,
+        rows: &dyn Rows,
+        key: &CredentialKey,
+        teams: &Teams,
+        names: &FunctionNames,
+    ) -> Self {
         let documents = names.iter().filter_map(|name| rows.get(Table::Function, name.as_bytes()));
         let changed = Functions::open(documents, key, &self.account);
-        Self { functions: self.functions.replacing(names, &changed), ..self.clone() }
+        let functions = self.functions.replacing(names, &changed).in_scope(ReferenceScope::without_team(teams));
+        Self { functions, ..self.clone() }
     }
 }
 

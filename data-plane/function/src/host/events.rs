@@ -4,10 +4,9 @@ use std::pin::pin;
 use std::sync::Arc;
 use std::time::Instant;
 
-use sluice_compile::{LocalFunction, Teams};
-use sluice_model::{function::LATEST, owner::OwnerId};
+use sluice_compile::LocalFunction;
+use sluice_model::function::LATEST;
 use sluice_pipeline::{Outcome, SnapshotSource};
-use sluice_proto::raft::Table;
 use tokio::time::timeout_at;
 
 use super::Host;
@@ -15,10 +14,6 @@ use crate::events::record::{Record, unix_time};
 use crate::handle::outcome_of;
 use crate::invocation::Trigger;
 use crate::pool::Call;
-
-fn with_owner(teams: &Teams, function: &Arc<LocalFunction>) -> (OwnerId, Arc<LocalFunction>) {
-    (teams.owner_id(Table::Function, &function.document.function_name), Arc::clone(function))
-}
 
 impl Host {
     pub(super) fn connect_deliveries(&mut self, source: &Arc<dyn SnapshotSource>) {
@@ -31,11 +26,12 @@ impl Host {
     pub(super) fn retry_events(&mut self, source: &dyn SnapshotSource) {
         if let Some(served) = source.load().filter(|_| !self.recovered.is_empty()) {
             let find = |record: &Record| {
-                let get = |version: &str| served.snapshot.function_version(&record.function, version);
+                let owner = served.snapshot.for_function(&record.function)?;
+                let get = |version: &str| owner.function_version(&record.function, version);
                 let function = get(&record.version).or_else(|| get(record.event.qualifier.as_deref()?));
                 // A delivery runs no code, so it can outlast its version.
                 let function = function.or_else(|| get(LATEST).filter(|_| record.completion.is_some()))?;
-                Some(with_owner(&served.snapshot.teams, &function))
+                Some((owner.id(), function))
             };
             self.queue.restore(&mut self.recovered, find, (&self.backlog, &self.store), (Instant::now(), unix_time()));
         }
@@ -51,12 +47,13 @@ impl Host {
     /// Passes asynchronous events to their pools, up to each function's concurrency.
     pub(super) fn start_events(&mut self, source: &dyn SnapshotSource) {
         let Some(served) = source.load() else { return };
-        let teams = &served.snapshot.teams;
-        let current =
-            |name: &str, qualifier: &str| Some(with_owner(teams, &served.snapshot.function_version(name, qualifier)?));
+        let current = |name: &str, qualifier: &str| {
+            let owner = served.snapshot.for_function(name)?;
+            Some((owner.id(), owner.function_version(name, qualifier)?))
+        };
         let processes = |function: &LocalFunction| self.pools.get(&function.digest).map_or(0, |pool| pool.running);
         for (function, queued) in self.queue.start(current, processes, Instant::now()) {
-            let team = teams.function_owner(&function.document.function_name).cloned();
+            let team = served.snapshot.for_owner(&queued.accepted.owner).and_then(|owner| owner.team().cloned());
             let (mut event, loopback) = (queued.accepted.event.clone(), self.environment.loopback.as_ref());
             // The queue stores no port, because a restart changes it.
             event.payload = loopback.and_then(|one| one.with_response_url(&event.payload)).unwrap_or(event.payload);

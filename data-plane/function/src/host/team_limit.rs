@@ -5,7 +5,6 @@ use std::sync::Arc;
 
 use sluice_compile::Snapshot;
 use sluice_pipeline::SnapshotSource;
-use sluice_proto::raft::Table;
 
 use super::Host;
 use crate::pool::is_above_limit;
@@ -27,11 +26,11 @@ impl Host {
         self.backlog.set_teams(teams.count());
         self.capacity.has_teams = teams.count() > 0;
         let current: HashSet<_> = snapshot.local_functions().map(|function| function.digest).collect();
-        for (digest, pool) in self.pools.iter_mut().filter(|(_, pool)| snapshot.has_function(pool.name())) {
-            pool.is_displaced =
-                !current.contains(digest) && teams.owner_id(Table::Function, pool.name()) != pool.owner();
+        for (digest, pool) in &mut self.pools {
+            let Some(owner) = snapshot.for_function(pool.name()) else { continue };
+            pool.is_displaced = !current.contains(digest) && owner.id() != pool.owner();
             if !pool.is_displaced {
-                pool.team = teams.function_owner(pool.name()).cloned();
+                pool.team = owner.team().cloned();
             }
         }
     }

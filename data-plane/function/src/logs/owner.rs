@@ -6,7 +6,6 @@ use std::sync::{Arc, Mutex, PoisonError};
 use sluice_compile::LocalFunction;
 use sluice_model::owner::OwnerId;
 use sluice_pipeline::SnapshotSource;
-use sluice_proto::raft::Table;
 
 /// The owner of one process's output. The default value has none.
 ///
@@ -39,7 +38,7 @@ impl OutputOwner {
     /// Returns the owner that `function` has in the node's configuration.
     pub(crate) fn present(&self, function: &str) -> Option<OwnerId> {
         let snapshot = self.source.as_ref()?.load()?.snapshot;
-        snapshot.has_function(function).then(|| snapshot.teams.owner_id(Table::Function, function))
+        Some(snapshot.for_function(function)?.id())
     }
 
     /// Returns the owner's ID, if this value is bound to a process.
@@ -50,9 +49,10 @@ impl OutputOwner {
         let (last, last_version) = &mut *self.last.lock().unwrap_or_else(PoisonError::into_inner);
         let version = source.version();
         if last_version.replace(version) != Some(version)
-            && let Some(served) = source.load().filter(|served| served.snapshot.has_function(name))
+            && let Some(served) = source.load()
+            && let Some(owner) = served.snapshot.for_function(name)
         {
-            let present = Some(served.snapshot.teams.owner_id(Table::Function, name));
+            let present = Some(owner.id());
             let is_current = || served.snapshot.local_functions().any(|other| other.digest == function.digest);
             if *last != present && is_current() {
                 *last = present;

@@ -5,9 +5,9 @@ use std::sync::Arc;
 use bytes::Bytes;
 use http::{HeaderMap, HeaderName, HeaderValue, Method, Response, StatusCode, header};
 use serde_json::json;
-use sluice_compile::{LocalFunction, Snapshot};
+use sluice_compile::{LocalFunction, OwnerSnapshot, Teams};
 use sluice_model::{function::role_name, owner::OwnerId};
-use sluice_proto::{raft::Table, sync::CallingFunction};
+use sluice_proto::sync::CallingFunction;
 
 use super::syntax::SignatureScope;
 
@@ -16,7 +16,9 @@ const MESSAGE_CHARS_MAX: usize = 2_000;
 
 /// A buffered AWS call of an identified function.
 pub(super) struct AwsCall {
-    pub(super) snapshot: Arc<Snapshot>,
+    /// The objects that the function's owner can refer to.
+    pub(super) snapshot: OwnerSnapshot,
+    pub(super) teams: Teams,
     pub(super) function: Arc<LocalFunction>,
     /// The service's signing name.
     pub(super) service: &'static str,
@@ -43,7 +45,7 @@ impl AwsCall {
 
     /// Returns the owner of the calling function.
     pub(super) fn owner(&self) -> OwnerId {
-        self.snapshot.teams.owner_id(Table::Function, &self.function.document.function_name)
+        self.snapshot.id()
     }
 
     /// Describes the caller to a control node.

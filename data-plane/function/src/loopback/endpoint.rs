@@ -15,11 +15,11 @@ use http_body_util::Full;
 use hyper::{body::Incoming, server::conn::http1, service::service_fn};
 use hyper_util::rt::{TokioIo, TokioTimer};
 use ring::hmac;
-use sluice_compile::{LocalFunction, Snapshot};
+use sluice_compile::{LocalFunction, OwnerSnapshot, Snapshot};
 use sluice_http_client::cluster_ports::LoopbackPortGuard;
 use sluice_model::function::{LATEST, role_name};
+use sluice_model::owner::OwnerId;
 use sluice_pipeline::{Served, SnapshotSource};
-use sluice_proto::raft::Table;
 use tokio::net::{TcpListener, TcpStream};
 use tokio::{task::JoinSet, time::timeout};
 use tokio_util::sync::CancellationToken;
@@ -47,6 +47,8 @@ const LATEST_SEGMENT: &str = "latest";
 pub struct LoopbackCall {
     /// The configuration in which the function was found.
     pub served: Served,
+    /// The objects that the function's owner can refer to.
+    pub owner: OwnerSnapshot,
     /// The calling function.
     pub function: Arc<LocalFunction>,
     /// The path after the function's URL and the service's prefix.
@@ -83,7 +85,9 @@ impl fmt::Debug for LoopbackEndpoint {
 impl LoopbackEndpoint {
     /// Returns the URL of a function.
     pub fn url(&self, snapshot: &Snapshot, function: &LocalFunction) -> String {
-        let secret = hex::encode(hmac::sign(&self.key, &subject(snapshot, function)));
+        // Without an owner, the secret must not be valid for any later function of this name.
+        let owner = snapshot.for_process(function).map(|owner| owner.id());
+        let secret = hex::encode(hmac::sign(&self.key, &subject(owner.as_ref(), function)));
         let version = if &*function.version == LATEST { LATEST_SEGMENT } else { &*function.version };
         format!("http://{}/{}/{version}/{secret}", self.address, function.document.function_name)
     }
@@ -97,21 +101,26 @@ impl LoopbackEndpoint {
         self.source.load()
     }
 
-    /// Returns the function whose URL starts `path`, and the rest of the path.
-    fn authenticate<'a>(&self, snapshot: &Snapshot, path: &'a str) -> Option<(Arc<LocalFunction>, &'a str)> {
+    /// Returns the function whose URL starts `path`, its owner, and the rest of the path.
+    fn authenticate<'a>(
+        &self,
+        snapshot: &Snapshot,
+        path: &'a str,
+    ) -> Option<(Arc<LocalFunction>, OwnerSnapshot, &'a str)> {
         let (name, rest) = path.strip_prefix('/')?.split_once('/')?;
         let (version, rest) = rest.split_once('/')?;
         let (secret, rest) = rest.split_at(rest.find('/')?);
-        let function = snapshot.function_version(name, if version == LATEST_SEGMENT { LATEST } else { version })?;
-        hmac::verify(&self.key, &subject(snapshot, &function), &hex::decode(secret).ok()?).ok()?;
-        Some((function, rest))
+        let owner = snapshot.for_function(name)?;
+        let function = owner.function_version(name, if version == LATEST_SEGMENT { LATEST } else { version })?;
+        hmac::verify(&self.key, &subject(Some(&owner.id()), &function), &hex::decode(secret).ok()?).ok()?;
+        Some((function, owner, rest))
     }
 }
 
 /// Returns the text that a function's secret authenticates.
-fn subject(snapshot: &Snapshot, function: &LocalFunction) -> Vec<u8> {
+fn subject(owner: Option<&OwnerId>, function: &LocalFunction) -> Vec<u8> {
     let (name, role) = (&function.document.function_name, role_name(&function.document).unwrap_or_default());
-    format!("{}\n{name}\n{}\n{role}", snapshot.teams.owner_id(Table::Function, name), function.version).into_bytes()
+    format!("{}\n{name}\n{}\n{role}", owner.map_or("", OwnerId::as_str), function.version).into_bytes()
 }
 
 /// The bound port of the loopback endpoint. Teams' integrations cannot connect to it.
@@ -226,21 +235,20 @@ impl Connection {
         }
         let (head, body) = request.into_parts();
         let found = self.endpoint.served().and_then(|served| {
-            let (function, rest) = self.endpoint.authenticate(&served.snapshot, head.uri.path())?;
+            let (function, owner, rest) = self.endpoint.authenticate(&served.snapshot, head.uri.path())?;
             let (service, path) =
                 self.services.iter().find_map(|service| Some((service, rest.strip_prefix(service.prefix())?)))?;
-            Some((service, served, function, path.to_owned()))
+            Some((service, served, owner, function, path.to_owned()))
         });
-        let Some((service, served, function, path)) = found else {
+        let Some((service, served, owner, function, path)) = found else {
             let message = "This URL is not valid. It may belong to a function that was deleted, or that has another role or owner now";
             return CallError::denied(message).into_response(&head.headers);
         };
-        if self.permit.get().is_none() {
-            let owner = served.snapshot.teams.owner_id(Table::Function, &function.document.function_name);
-            if let Some(permit) = self.persistent.try_acquire(&owner, 1) {
-                drop(self.permit.set(permit));
-            }
+        if self.permit.get().is_none()
+            && let Some(permit) = self.persistent.try_acquire(&owner.id(), 1)
+        {
+            drop(self.permit.set(permit));
         }
-        service.respond(LoopbackCall { served, function, path, head, body }).await
+        service.respond(LoopbackCall { served, owner, function, path, head, body }).await
     }
 }

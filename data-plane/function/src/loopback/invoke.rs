@@ -6,10 +6,9 @@ use std::time::{Duration, UNIX_EPOCH};
 use base64::{Engine as _, engine::general_purpose::STANDARD};
 use bytes::Bytes;
 use http::{HeaderValue, Response, StatusCode};
-use sluice_compile::{DirectInvocation, LocalFunction, Snapshot};
+use sluice_compile::{DirectInvocation, LocalFunction, Teams};
 use sluice_model::Diagnostic;
 use sluice_pipeline::{LocalEvent, LocalFunctions as _, NotQueued, Outcome};
-use sluice_proto::raft::Table;
 use tokio::time::timeout;
 use tokio_util::task::{AbortOnDropHandle, LocalPoolHandle};
 
@@ -68,12 +67,11 @@ impl Invoker {
             (_, Some((function, weighted))) => {
                 let weighted = weighted.filter(|weighted| rand::random::<f64>() * 100.0 < weighted.percent);
                 let function = weighted.map_or(function, |weighted| weighted.function);
-                self.invoke_local(&call.snapshot, function, event, invocation_type).await?
+                self.invoke_local(call.teams.clone(), function, event, invocation_type).await?
             }
         };
         // Another owner's output stays with that owner.
-        let owner = |name: &str| call.snapshot.teams.owner_id(Table::Function, name);
-        if owner(&name) != owner(&call.function.document.function_name) {
+        if !call.snapshot.owns_function(&name) {
             response.headers_mut().remove(LOG_RESULT);
         } else if (invocation_type, log_type) == ("RequestResponse", "Tail")
             && let Some(tail) = self.logs.tail(&request_id)
@@ -88,16 +86,14 @@ impl Invoker {
 
     async fn invoke_local(
         &self,
-        snapshot: &Arc<Snapshot>,
+        teams: Teams,
         function: Arc<LocalFunction>,
         event: LocalEvent,
         invocation_type: &str,
     ) -> CallResult {
-        let (functions, teams, is_event) = (self.functions.clone(), snapshot.teams.clone(), invocation_type == "Event");
-        let team = teams.function_owner(&function.document.function_name);
-        if function.document.reserved_concurrent_executions == Some(0)
-            || team.is_some_and(|team| team.processes_max == Some(0))
-        {
+        let functions = self.functions.clone();
+        let is_event = invocation_type == "Event";
+        if teams.is_disabled(&function) {
             functions.count_throttle(&teams, &function, &event);
             return Err(CallError::throttled("Rate Exceeded."));
         }

@@ -35,7 +35,7 @@ impl OutsideClient {
     /// Sends `call` with `body` to the outside service, as the function itself would. Returns `None` if it has no credential.
     pub(super) async fn relay(&self, call: &AwsCall, body: Bytes) -> Result<Option<Response<Bytes>>, CallError> {
         let document = &call.function.document;
-        let credential = call.snapshot.function_credentials(&document.function_name).for_function(document);
+        let credential = call.snapshot.credentials().for_function(document);
         let Some(credential) = credential.filter(|credential| self.access.allows(credential)) else { return Ok(None) };
         let (base, region) = match credential.endpoint(call.service, &call.region) {
             Some(url) => (url.to_owned(), call.region.clone()),

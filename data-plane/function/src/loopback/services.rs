@@ -8,7 +8,6 @@ use http::{Method, Response, StatusCode};
 use http_body_util::{BodyExt as _, Limited};
 use hyper::body::{Body as _, Incoming};
 use sluice_model::{check::account::is_region, function::role_name};
-use sluice_proto::raft::Table;
 use tokio::time::timeout;
 
 use super::call::{AwsCall, CallError, CallResult, escape_xml, response, signature_scope};
@@ -57,14 +56,12 @@ impl AwsServices {
         Self { invoker, parameters: ParameterReader::default(), control, outside, budget }
     }
 
-    async fn serve(&self, LoopbackCall { served, function, path, head, body }: LoopbackCall) -> CallResult {
-        let snapshot = served.snapshot;
-        let owner = snapshot.teams.owner_id(Table::Function, &function.document.function_name);
+    async fn serve(&self, LoopbackCall { served, owner, function, path, head, body }: LoopbackCall) -> CallResult {
         let bytes = body.size_hint().exact().unwrap_or(u64::MAX).clamp(CALL_BYTES_MIN, PAYLOAD_BYTES_MAX as u64);
         // Never waits, because the calls in flight may be waiting for this one.
         let _permit = self
             .budget
-            .try_acquire(&owner, bytes)
+            .try_acquire(&owner.id(), bytes)
             .ok_or_else(|| CallError::throttled("The data node has too many AWS calls of functions in flight"))?;
         let body = read(body).await?;
         let [tag, name, rest] = split_path(&path);
@@ -84,8 +81,17 @@ impl AwsServices {
             .unwrap_or(function.account.region())
             .to_owned();
         let target = head.uri.query().map_or_else(|| format!("/{rest}"), |query| format!("/{rest}?{query}"));
-        let call =
-            AwsCall { snapshot, function, service, region, method: head.method, target, headers: head.headers, body };
+        let call = AwsCall {
+            snapshot: owner,
+            teams: served.snapshot.teams.clone(),
+            function,
+            service,
+            region,
+            method: head.method,
+            target,
+            headers: head.headers,
+            body,
+        };
         match service {
             "lambda" => match InvokeTarget::parse(&call.target).filter(|_| call.method == Method::POST) {
                 Some(callee) => self.invoker.invoke(&call, callee, &self.outside).await,

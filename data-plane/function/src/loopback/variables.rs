@@ -41,7 +41,8 @@ pub(crate) fn add(endpoint: &LoopbackEndpoint, function: &LocalFunction, variabl
         return;
     }
     let [(key_variable, _), _] = PLACEHOLDER_KEY;
-    if !variables.contains_key(key_variable) && served.snapshot.function_role(function).is_some() {
+    let has_role = served.snapshot.for_process(function).is_some_and(|owner| owner.function_role(function).is_some());
+    if !variables.contains_key(key_variable) && has_role {
         variables.extend(PLACEHOLDER_KEY.map(|(name, value)| (name.to_owned(), value.to_owned())));
     }
     // Without a key, the SDKs look for one elsewhere, and the function does not act as its role either.

@@ -3,7 +3,7 @@
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::{Duration, Instant, SystemTime};
 
-use sluice_compile::{LocalFunction, QueueSource};
+use sluice_compile::{LocalFunction, OwnerSnapshot, QueueSource};
 use sluice_http_client::HttpClient;
 use sluice_model::event_source::short_visibility_warning;
 use sluice_model::limits::FUNCTION_TIMEOUT_S_DEFAULT;
@@ -115,9 +115,13 @@ impl Mapping {
         }
     }
 
+    /// Returns the view of the function's present owner, because a mapping moves with its function.
+    fn owner_view(&self) -> Option<OwnerSnapshot> {
+        self.node.source.load()?.snapshot.for_function(&self.function_name)
+    }
+
     pub(super) fn is_enabled(&self) -> bool {
-        let served = self.node.source.load();
-        served.is_some_and(|served| served.snapshot.queue_source(&self.function_name, self.id).is_some())
+        self.owner_view().is_some_and(|owner| owner.queue_source(&self.function_name, self.id).is_some())
     }
 
     /// Returns the current settings, or `None` if this node must not take messages.
@@ -127,17 +131,16 @@ impl Mapping {
 
     /// Reads the current settings. Returns `None` if the mapping was disabled or deleted.
     fn target(&self, percentile: f64) -> Result<Option<Target>, QueueError> {
-        let Some(served) = self.node.source.load() else { return Ok(None) };
-        let Some(source) = served.snapshot.queue_source(&self.function_name, self.id) else { return Ok(None) };
+        let Some(owner) = self.owner_view() else { return Ok(None) };
+        let Some(source) = owner.queue_source(&self.function_name, self.id) else { return Ok(None) };
         let function = source.version(percentile).ok_or_else(|| {
             let qualifier = source.qualifier.as_deref().unwrap_or_default();
             QueueError::new("QualifierMissing", format!("the function has no version or alias {qualifier}"))
         })?;
-        let credentials = served.snapshot.function_credentials(&self.function_name);
-        let signing = self.node.keys.signing_or_reason(&credentials, function);
+        let signing = self.node.keys.signing_or_reason(owner.credentials(), function);
         let signing = signing.map_err(|reason| QueueError::new("NoCredential", reason))?;
         let queue = Queue::new(self.node.http.clone(), self.node.signer.clone(), signing, Arc::clone(&self.arn))?;
-        let team = served.snapshot.teams.function_owner(&self.function_name).cloned();
+        let team = owner.team().cloned();
         Ok(Some(Target { source: Arc::clone(source), function: Arc::clone(function), team, queue }))
     }
 
@@ -148,10 +151,11 @@ impl Mapping {
         match self.target(percentile) {
             Ok(Some(current)) if target.has_owner(&current.team) => *target = current,
             Ok(None) => {
-                let Some(served) = self.node.source.load() else { return false };
-                let owner = served.snapshot.teams.function_owner(&self.function_name).cloned();
-                let function = served.snapshot.function_version(&self.function_name, &target.function.version);
-                let Some(function) = function.filter(|_| target.has_owner(&owner)) else { return false };
+                let Some(owner) = self.owner_view() else { return false };
+                let function = owner.function_version(&self.function_name, &target.function.version);
+                let Some(function) = function.filter(|_| target.has_owner(&owner.team().cloned())) else {
+                    return false;
+                };
                 target.function = function;
             }
             Ok(Some(_)) | Err(_) => return false,
@@ -190,8 +194,7 @@ impl Mapping {
 
     /// Returns the ID of the team that owns the function.
     pub(super) fn team_id(&self) -> Option<OwnerId> {
-        let served = self.node.source.load()?;
-        served.snapshot.teams.function_owner(&self.function_name).map(|team| team.id.clone())
+        self.owner_view()?.team().map(|team| team.id.clone())
     }
 
     pub(super) fn report_error(&self, step: Step, error: QueueError) {

@@ -91,7 +91,8 @@ impl RoleKeys {
         let credentials = self
             .source
             .load()
-            .map(|served| served.snapshot.function_credentials(&function.document.function_name))
+            .and_then(|served| served.snapshot.for_process(function))
+            .map(|owner| owner.credentials().clone())
             .unwrap_or_default();
         let needs_key = !has_own_credentials(function);
         let mut environment = RoleEnvironment::default();
@@ -134,9 +135,8 @@ impl RoleKeys {
     fn signings_in_use(&self) -> Vec<Signing> {
         let Some(served) = self.source.load() else { return Vec::new() };
         let functions = served.snapshot.local_functions().filter(|function| !has_own_credentials(function));
-        let signings = functions.filter_map(|function| {
-            self.signing(&served.snapshot.function_credentials(&function.document.function_name), function)
-        });
+        let signings = functions
+            .filter_map(|function| self.signing(served.snapshot.for_process(function)?.credentials(), function));
         let by_name: BTreeMap<_, _> = signings.map(|signing| (signing.credential.name.clone(), signing)).collect();
         by_name.into_values().collect()
     }

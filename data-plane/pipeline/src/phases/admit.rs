@@ -108,7 +108,10 @@ impl Admit {
         });
         let (rates, usage) = (plan.caller_throttles(routed.stage, &routed.route, &caller), plan.caller_usage(&caller));
         let mut buckets = rates.iter().flatten().map(|rate| rate.id).chain(usage.quota.map(|_| usage.id));
-        if !buckets.all(|bucket| self.core.limits.has_caller_capacity(bucket)) {
+        // The buckets count towards the API's owner, whose authorizer decides how many callers there are.
+        let owner_count = routed.view.snapshot.teams.count() + 1;
+        let claim_all = |owner| buckets.all(|bucket| self.core.limits.claim_caller_bucket(bucket, owner, owner_count));
+        if !exchange.owner().is_some_and(claim_all) {
             self.refund_tokens(&[], ThrottledBy::Plan, authorized, exchange);
             return Err(Fault::new(FaultKind::Throttled, "the data node has reached its limit of active callers"));
         }

@@ -22,9 +22,9 @@ pub(crate) fn report(parts: &request::Parts, exchange: &Exchange, status: Status
     let record = record(parts, exchange, (status, fault));
     // A backend's client errors are ordinary traffic, and must not evict the records of real failures.
     if fault.is_some() || status.is_server_error() {
-        log.keep(|| record.clone());
+        log.keep(exchange.owner(), || record.clone());
     }
-    log.count(exchange.route_name(), record);
+    log.count(exchange.owner(), exchange.route_name(), record);
 }
 
 fn record(

@@ -12,6 +12,8 @@ use std::ops::Range;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::{Duration, SystemTime};
 
+use sluice_model::owner::OwnerId;
+
 pub use groups::FailureGroup;
 use groups::{GroupTable, RouteName};
 
@@ -49,7 +51,7 @@ pub struct FailedRequestRecord {
 impl FailedRequestRecord {
     fn bytes(&self) -> usize {
         let texts = [&self.request_id, &self.method, &self.host, &self.path, &self.reason];
-        size_of::<Self>() + texts.map(String::len).iter().sum::<usize>()
+        size_of::<(Self, Option<OwnerId>)>() + texts.map(String::len).iter().sum::<usize>()
     }
 }
 
@@ -62,8 +64,8 @@ pub struct FailedRequestLog {
 
 #[derive(Debug, Default)]
 struct Records {
-    /// The failed requests, oldest first.
-    stories: VecDeque<FailedRequestRecord>,
+    /// The failed requests, oldest first, each with the owner that its API had.
+    stories: VecDeque<(FailedRequestRecord, Option<OwnerId>)>,
     bytes: usize,
     groups: GroupTable,
 }
@@ -76,14 +78,16 @@ impl FailedRequestLog {
 
     /// Returns the record of the request with this ID.
     pub fn find(&self, request_id: &str) -> Option<FailedRequestRecord> {
+        self.find_with_owner(request_id).map(|(record, _)| record)
+    }
+
+    /// Returns the record of the request with this ID, and the owner that its API had at the time.
+    pub fn find_with_owner(&self, request_id: &str) -> Option<(FailedRequestRecord, Option<OwnerId>)> {
         let records = self.lock();
-        records
-            .stories
-            .iter()
-            .rev()
-            .chain(records.groups.samples())
-            .find(|record| record.request_id == request_id)
-            .cloned()
+        let recent = records.stories.iter().rev().map(|(record, owner)| (record, owner));
+        let (record, owner) =
+            recent.chain(records.groups.samples()).find(|(record, _)| record.request_id == request_id)?;
+        Some((record.clone(), owner.clone()))
     }
 
     /// Returns the groups that have requests in a range of Unix milliseconds, each with their number.
@@ -93,8 +97,8 @@ impl FailedRequestLog {
 
     /// Adds a record, and counts it in a group of `resource`.
     pub fn add(&self, resource: &str, record: FailedRequestRecord) {
-        self.keep(|| record.clone());
-        self.count((resource, ""), record);
+        self.keep(None, || record.clone());
+        self.count(None, (resource, ""), record);
     }
 
     pub(crate) fn is_enabled(&self) -> bool {
@@ -102,21 +106,21 @@ impl FailedRequestLog {
     }
 
     /// Counts a request in its group.
-    pub(crate) fn count(&self, route: RouteName<'_>, record: FailedRequestRecord) {
-        self.lock().groups.add(route, record);
+    pub(crate) fn count(&self, owner: Option<&OwnerId>, route: RouteName<'_>, record: FailedRequestRecord) {
+        self.lock().groups.add(owner, route, record);
     }
 
     /// Adds a record and evicts the oldest ones if necessary.
-    pub(crate) fn keep(&self, story: impl FnOnce() -> FailedRequestRecord) {
+    pub(crate) fn keep(&self, owner: Option<&OwnerId>, story: impl FnOnce() -> FailedRequestRecord) {
         if !self.is_enabled() {
             return;
         }
         let story = story();
         let mut kept = self.lock();
         kept.bytes += story.bytes();
-        kept.stories.push_back(story);
+        kept.stories.push_back((story, owner.cloned()));
         while kept.bytes > self.bytes_max
-            && let Some(oldest) = kept.stories.pop_front()
+            && let Some((oldest, _)) = kept.stories.pop_front()
         {
             kept.bytes -= oldest.bytes();
         }
@@ -152,11 +156,11 @@ mod tests {
     #[test]
     fn the_oldest_stories_are_forgotten_when_there_is_no_room() {
         let stories = FailedRequestLog::new(10 * story(100).bytes());
-        (100..200).for_each(|number| stories.keep(|| story(number)));
+        (100..200).for_each(|number| stories.keep(None, || story(number)));
         let found: Vec<bool> = [100, 189, 190, 199].map(|number| stories.find(&number.to_string()).is_some()).into();
         assert_eq!(found, [false, false, true, true]);
-        stories.keep(|| FailedRequestRecord { path: "/".repeat(100_000), ..story(200) });
+        stories.keep(None, || FailedRequestRecord { path: "/".repeat(100_000), ..story(200) });
         assert_eq!(stories.lock().bytes, 0, "one that is larger than all room leaves none");
-        FailedRequestLog::new(0).keep(|| panic!("nobody writes what is not kept"));
+        FailedRequestLog::new(0).keep(None, || panic!("nobody writes what is not kept"));
     }
 }

@@ -12,7 +12,11 @@ use crate::traffic::Shared;
 
 /// The record of the request with this ID, if a core still has it.
 pub(crate) fn find(shared: &Shared, logs: &Logs, request_id: &str) -> Option<RequestStory> {
-    let request = shared.stories.iter().find_map(|core| core.find(request_id)).map(to_proto);
+    let found = shared.stories.iter().find_map(|core| core.find_with_owner(request_id));
+    let request = found.map(|(record, owner)| RequestStory {
+        owner_id: owner.map(|owner| owner.to_string()).unwrap_or_default(),
+        ..to_proto(record)
+    });
     request.or_else(|| logs.failures().find(request_id).map(invocation_to_proto))
 }
 
@@ -28,9 +32,14 @@ pub(crate) fn report(shared: &Shared, logs: &Logs, query: &ErrorQuery) -> ErrorR
         statuses.contains(&group.status)
             && names.iter().all(|(expected, actual)| expected.is_empty() || expected == actual)
     };
-    let requests = shared.stories.iter().flat_map(|core| core.groups(&range));
+    let has_owner = |group: &FailureGroup| {
+        query.api_owner_id.as_ref().is_none_or(|id| group.owner.as_ref().is_some_and(|owner| owner.as_str() == id))
+    };
+    // An owner's requests include those of the APIs that it no longer has.
+    let has_all_apis = query.all_apis || (query.api_owner_id.is_some() && filter.api_id.is_empty());
+    let requests = shared.stories.iter().flat_map(|core| core.groups(&range)).filter(|(group, _)| has_owner(group));
     let requests = requests.filter_map(|group| group_to_proto(group, to_proto));
-    let requests = requests.filter(|group| query.all_apis || api_ids.contains(group.api_id.as_str()));
+    let requests = requests.filter(|group| has_all_apis || api_ids.contains(group.api_id.as_str()));
     let is_readable = |sample: &RequestStory| {
         query.function_owner_id.as_ref().is_some_and(|id| id.is_empty() || *id == sample.owner_id)
     };

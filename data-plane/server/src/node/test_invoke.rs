@@ -73,6 +73,14 @@ pub(crate) async fn run(
             testing.tell(Tested { error_report, ..Tested::default() }).await;
             continue;
         }
+        if !testing.test.flush_callers.is_empty() {
+            let limits = shared.limits.clone();
+            tokio::spawn(async move {
+                let usage_flushed = limits.flush_callers(testing.test.flush_callers.clone()).await;
+                testing.tell(Tested { usage_flushed, ..Tested::default() }).await;
+            });
+            continue;
+        }
         if !testing.test.story_of.is_empty() {
             let story = failed_requests::find(&shared, &logs, &testing.test.story_of);
             let log_events = logs.of_request(&testing.test.story_of);

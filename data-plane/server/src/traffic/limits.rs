@@ -8,6 +8,7 @@ use std::{
 use sluice_compile::{CallerIdentity, KeyUsage, Throttle, ThrottleId};
 use sluice_follow::{BucketRegistry, CoreBuckets, QuotaDecision, RateDecision};
 use sluice_limit::Shortage;
+use sluice_model::owner::OwnerId;
 use sluice_pipeline::limits::{Buckets, CoreLimits, Demands, Limits, Taking, Throttled};
 
 /// A node's rate limit state.
@@ -33,6 +34,14 @@ impl NodeLimits {
                 Box::new(OfCluster { purses, seen })
             }
             Self::Alone(buckets) => Box::new(CoreLimits::new(Arc::clone(buckets))),
+        }
+    }
+
+    /// See [`BucketRegistry::flush_callers`]. A standalone node reports no usage.
+    pub(crate) async fn flush_callers(&self, prefixes: Vec<String>) -> bool {
+        match self {
+            Self::Cluster { purses, .. } => purses.flush_callers(prefixes).await,
+            Self::Alone(_) => true,
         }
     }
 
@@ -115,8 +124,8 @@ impl Limits for OfCluster {
         self.purses.refund(Instant::now(), usage);
     }
 
-    fn has_caller_capacity(&self, bucket: ThrottleId) -> bool {
-        self.purses.has_caller_capacity(bucket)
+    fn claim_caller_bucket(&self, bucket: ThrottleId, owner: &OwnerId, owner_count: usize) -> bool {
+        self.purses.claim_caller_bucket(bucket, owner, owner_count)
     }
 
     fn forget_quiet(&self) {

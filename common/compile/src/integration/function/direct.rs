@@ -40,6 +40,10 @@ impl DirectInvocation {
     pub const DENIED: &str = "access-denied";
     /// The diagnostic code of a function, version or alias that does not exist.
     pub const MISSING: &str = "function-missing";
+
+    pub(crate) fn missing(caller: &LocalFunction, name: &str, qualifier: Option<&str>) -> Diagnostic {
+        Diagnostic::error(Self::MISSING, "", format!("Function not found: {}", arn(&caller.account, name, qualifier)))
+    }
 }
 
 impl Functions {
@@ -71,10 +75,7 @@ impl Functions {
         qualifier: Option<&str>,
         credentials: &Credentials,
     ) -> Result<DirectInvocation, Diagnostic> {
-        let missing = || {
-            let message = format!("Function not found: {}", arn(&caller.account, name, qualifier));
-            Diagnostic::error(DirectInvocation::MISSING, "", message)
-        };
+        let missing = || DirectInvocation::missing(caller, name, qualifier);
         let function = self.by_name.get(name).ok_or_else(missing)?;
         let qualified_url = qualifier.and_then(|qualifier| function.qualified_uri(qualifier));
         let select = |versions: &Versions| versions.select(qualifier.unwrap_or(LATEST)).ok_or_else(missing);
@@ -90,7 +91,7 @@ impl Functions {
             local: function.local.as_ref().map(select).transpose()?,
             signing: function.credential.as_ref().map(sign).transpose()?,
             timeout: function.timeout,
-            network: credentials.scope.teams.function_owner(name).map(|team| Arc::clone(&team.network)),
+            network: credentials.scope.team().map(|team| Arc::clone(&team.network)),
             url,
         })
     }

@@ -54,6 +54,11 @@ impl CallerIdentity {
         &self.label
     }
 
+    /// Returns the [label](Self::label) of a caller with this identity. A label is its own label.
+    pub fn label_for(identity: &str) -> Box<str> {
+        label(identity)
+    }
+
     /// Returns the issuer or authorizer that verified the identity.
     pub fn source(&self) -> &str {
         &self.source

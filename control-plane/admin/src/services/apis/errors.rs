@@ -49,6 +49,7 @@ async fn list<R: Replica>(
     let owner_id = call.team().map(|team| admin.replica.view().team_id(team).to_string());
     let function_owner_id = filter.api_id.is_empty().then(|| owner_id.unwrap_or_default());
     let query = ErrorQuery {
+        api_owner_id: None,
         filter: Some(filter),
         function_owner_id,
         all_apis: api_ids.is_none(),

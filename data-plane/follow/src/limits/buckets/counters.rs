@@ -30,6 +30,13 @@ impl Subject {
         }
     }
 
+    /// Returns whether this is a caller whose ID starts with one of `prefixes`.
+    pub(crate) fn has_prefix(&self, prefixes: &[String]) -> bool {
+        let Self::Caller(caller) = self else { return false };
+        let id = caller.id();
+        prefixes.iter().any(|prefix| id.starts_with(prefix))
+    }
+
     /// Returns a usage report that has only the names.
     pub(crate) fn empty_report(&self, plan_id: &str) -> Usage {
         let usage = Usage { plan_id: plan_id.to_owned(), key_id: self.id(), ..Usage::default() };

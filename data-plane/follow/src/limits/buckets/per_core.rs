@@ -11,6 +11,7 @@ use std::{
 use ahash::AHashMap;
 use sluice_compile::{CallerIdentity, KeyUsage, Throttle, ThrottleId};
 use sluice_limit::{Shortage, TakeOutcome};
+use sluice_model::owner::OwnerId;
 
 use super::{
     counters::{CoreUsageCounts, Subject},
@@ -141,11 +142,16 @@ impl CoreBuckets {
         }
     }
 
-    /// Returns whether the bucket `id` of a caller exists or may be created.
+    /// Returns whether the bucket `id` of a caller exists or may be created, in a cluster without teams.
     pub fn has_caller_capacity(&self, id: ThrottleId) -> bool {
+        self.claim_caller_bucket(id, &OwnerId::platform(), 1)
+    }
+
+    /// Returns whether the bucket `id` of a caller exists or may be created within the share of `owner`, which is one of `owner_count`.
+    pub fn claim_caller_bucket(&self, id: ThrottleId, owner: &OwnerId, owner_count: usize) -> bool {
         self.handles.borrow().contains_key(&id)
             || self.credits.borrow().contains_key(&id)
-            || self.buckets.has_caller_capacity(id)
+            || self.buckets.claim_caller_bucket(id, owner, owner_count)
     }
 
     fn counted(&self, handle: &Arc<BucketEntry>, now_ns: u64) -> QuotaDecision {

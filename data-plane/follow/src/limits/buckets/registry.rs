@@ -17,10 +17,12 @@ use std::{
 use ahash::AHashMap;
 use sluice_compile::{Throttle, ThrottleId};
 use sluice_limit::{ClusterLimit, DormantState, EnforcementPolicy, Isolation, LeaderMessage, Limit, LocalBucket};
+use sluice_model::owner::OwnerId;
 use sluice_telemetry::{Counter, Metrics, metric};
-use tokio::sync::{Notify, Semaphore, mpsc};
+use tokio::sync::{Notify, Semaphore, mpsc, oneshot};
 
 use super::{
+    caller_shares::CallerShares,
     counters::{CoreUsageCounts, Subject, UsageCounts},
     dormant::{DormantMap, Row},
 };
@@ -31,6 +33,9 @@ pub const BUCKETS_MAX: usize = 4 * 1024 * 1024;
 const CALLER_BUCKETS_MAX: usize = BUCKETS_MAX / 4;
 /// The number of shards in the bucket map; a power of two.
 const SHARDS: usize = 64;
+pub(super) const SHARD_CALLERS_MAX: usize = CALLER_BUCKETS_MAX / SHARDS;
+/// The most flushes that wait for the usage reporter.
+const FLUSHES_MAX: usize = 16;
 /// The number of calls of [`BucketRegistry::sweep`] that together visit every shard.
 pub(crate) const SWEEP_STEPS: usize = 8;
 /// The maximum number of compacted buckets that one sweep reactivates per shard.
@@ -46,6 +51,7 @@ pub struct BucketRegistry {
     token_refills: mpsc::Sender<Arc<BucketEntry>>,
     /// The queue of quota buckets that need credits.
     credit_refills: mpsc::Sender<Arc<BucketEntry>>,
+    flushes: mpsc::Sender<UsageFlush>,
     counts: Mutex<Vec<Arc<CoreUsageCounts>>>,
     refused: AtomicU64,
     /// The number of data nodes that share the limits, as last reported by the leader.
@@ -59,6 +65,7 @@ struct Shard {
     active: AHashMap<ThrottleId, Arc<BucketEntry>>,
     /// Rarely used buckets, in compact form.
     dormant: DormantMap,
+    callers: CallerShares,
 }
 
 /// A bucket's rate, burst and enforcement policy. Changing any of them creates a new bucket.
@@ -104,6 +111,14 @@ pub(crate) struct RefillQueues {
     pub(crate) tokens: mpsc::Receiver<Arc<BucketEntry>>,
     /// Quota buckets that need credits.
     pub(crate) credits: mpsc::Receiver<Arc<BucketEntry>>,
+    pub(crate) flushes: mpsc::Receiver<UsageFlush>,
+}
+
+/// A request to commit the usage of the callers whose IDs start with one of `prefixes`.
+#[derive(Debug)]
+pub(crate) struct UsageFlush {
+    pub(crate) prefixes: Vec<String>,
+    pub(crate) committed: oneshot::Sender<()>,
 }
 
 /// An active bucket with its ID and configuration, shared by the cores and a background task.
@@ -172,8 +187,10 @@ impl BucketRegistry {
         let refused = AtomicU64::new(0);
         let nodes = AtomicU32::new(1);
         let counts = Mutex::default();
-        let buckets = Self { shards, epoch, token_refills, credit_refills, counts, refused, nodes, waits, quota_waits };
-        (Arc::new(buckets), RefillQueues { tokens, credits })
+        let (flushes, flush_queue) = mpsc::channel(FLUSHES_MAX);
+        let buckets =
+            Self { shards, epoch, token_refills, credit_refills, flushes, counts, refused, nodes, waits, quota_waits };
+        (Arc::new(buckets), RefillQueues { tokens, credits, flushes: flush_queue })
     }
 
     pub(crate) fn now_ns(&self, now: Instant) -> u64 {
@@ -213,16 +230,26 @@ impl BucketRegistry {
         Some(shard.insert(BucketEntry::new(id, now_ns, ahead, kind(), rest)))
     }
 
-    /// Returns whether the bucket `id` of a caller exists or may be created.
-    pub(crate) fn has_caller_capacity(&self, id: ThrottleId) -> bool {
+    /// Returns whether the bucket `id` of a caller exists or may be created within the share of `owner`, which is one of `owner_count`.
+    pub(crate) fn claim_caller_bucket(&self, id: ThrottleId, owner: &OwnerId, owner_count: usize) -> bool {
         let mut shard = self.shard(id);
-        let has_capacity = shard.active.len() + shard.dormant.len() < CALLER_BUCKETS_MAX / SHARDS
-            || shard.active.contains_key(&id)
-            || shard.dormant.get_mut(id).is_some();
+        let is_within_share = match owner_count {
+            // A single owner has the whole capacity, so its buckets need no claims.
+            ..=1 => shard.active.len() + shard.dormant.len() < SHARD_CALLERS_MAX,
+            _ => shard.callers.claim(id, owner, owner_count),
+        };
+        let has_capacity = is_within_share || shard.active.contains_key(&id) || shard.dormant.get_mut(id).is_some();
         if !has_capacity {
             self.refused.fetch_add(1, Relaxed);
         }
         has_capacity
+    }
+
+    /// Waits until the leader has committed all usage of the callers whose IDs start with one of `prefixes`, and has taken back their quota
+    /// credits. Only a new request makes the node report such a caller again. Returns `false` if the node is busy or stopping.
+    pub async fn flush_callers(&self, prefixes: Vec<String>) -> bool {
+        let (committed, confirmation) = oneshot::channel();
+        self.flushes.try_send(UsageFlush { prefixes, committed }).is_ok() && confirmation.await.is_ok()
     }
 
     /// Registers and returns the usage counters for a new core.
@@ -286,6 +313,8 @@ impl BucketRegistry {
             let must_discard = |row: &Row| row.settings.manner.isolation == Isolation::Closed && row.rest.has_tokens();
             let due = shard.dormant.extract(WOKEN_MAX, |row| row.rest.is_due(now) || have_expired && must_discard(row));
             found.extend(due.iter().map(|row| shard.wake(row, now_ns, nodes)));
+            let Shard { active, dormant, callers } = &mut *shard;
+            callers.release_missing(|id| active.contains_key(&id) || dormant.get_mut(id).is_some());
         }
         found
     }
@@ -336,5 +365,27 @@ pub(crate) fn shrink_if_sparse<V>(map: &mut AHashMap<ThrottleId, V>) {
     let capacity = 2 * map.len();
     if map.capacity() > 2 * capacity {
         map.shrink_to(capacity);
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn an_owners_callers_leave_the_other_owners_their_share_until_their_buckets_are_gone() {
+        let (registry, _queues) = BucketRegistry::new(Instant::now(), &metrics);
+        let [shop, bank] = ["shop", "bank"].map(|name| OwnerId::for_new_team(name, "1"));
+        let mut ids = (0..).map(|number| ThrottleId(number * SHARDS as u128));
+        let mut fill = |owner| ids.by_ref().take_while(|id| registry.claim_caller_bucket(*id, owner, 4)).count();
+        let reserved = SHARD_CALLERS_MAX / 8;
+        assert_eq!(fill(&shop), 5 * reserved);
+        assert_eq!(fill(&bank), reserved);
+        assert!(registry.claim_caller_bucket(ThrottleId(0), &shop, 4), "a known caller");
+
+        let settings = LimitSettings { limit: Limit::new(1.0, 1), manner: EnforcementPolicy::default() };
+        let _bucket = registry.find(ThrottleId(0), 0, 0, || BucketKind::Tokens(settings));
+        registry.sweep(0, 0.0, 0, false);
+        assert_eq!(fill(&shop), 5 * reserved - 1);
     }
 }

@@ -23,7 +23,10 @@ use super::{
 };
 use crate::{
     leader_call::call_leader,
-    limits::{ELECTION_MAX, LimitTransport, buckets::registry::BucketEntry},
+    limits::{
+        ELECTION_MAX, LimitTransport,
+        buckets::registry::{BucketEntry, UsageFlush},
+    },
     threads::ThreadMode,
 };
 
@@ -100,9 +103,14 @@ impl<T: LimitTransport> UsageReporter<T> {
     }
 
     /// Reports API key usage until shutdown or removal from the cluster, and then returns all unused quota credits to the leader.
-    pub(crate) async fn run(mut self, stop: CancellationToken, settlement: FinalSettlement) {
+    pub(crate) async fn run(
+        mut self,
+        stop: CancellationToken,
+        settlement: FinalSettlement,
+        flushes: mpsc::Receiver<UsageFlush>,
+    ) {
         let reporting = async {
-            settlement.requested.run_until_cancelled(self.count()).await;
+            settlement.requested.run_until_cancelled(self.count(flushes)).await;
             self.leave().await;
             settlement.committed.cancel();
         };
@@ -122,7 +130,7 @@ impl<T: LimitTransport> UsageReporter<T> {
     }
 
     /// Reports usage in an endless loop. Cancel safe: unconfirmed batches stay queued.
-    async fn count(&mut self) {
+    async fn count(&mut self, mut flushes: mpsc::Receiver<UsageFlush>) {
         if !self.pending.is_empty() {
             // Resend under the previous process's ID first. Its credits count as lost once this process uses its own ID.
             self.deliver().await;
@@ -132,7 +140,12 @@ impl<T: LimitTransport> UsageReporter<T> {
         // Send the first batch even if it is empty. It registers this process, which marks the previous one's credits as lost.
         let mut is_known = false;
         loop {
-            self.wait_for_work(&mut ticks).await;
+            // Both branches are cancel-safe.
+            tokio::select! {
+                biased;
+                Some(flush) = flushes.recv() => self.flush(flush).await,
+                () = self.wait_for_work(&mut ticks) => {}
+            }
             let pending = self.tracker.next_batch(self.tracker.now());
             if pending.usages.is_empty() && is_known {
                 continue;
@@ -141,6 +154,24 @@ impl<T: LimitTransport> UsageReporter<T> {
             self.pending.extend(pending.split());
             self.deliver().await;
         }
+    }
+
+    /// Commits everything that this node would otherwise report later about some callers.
+    async fn flush(&mut self, UsageFlush { prefixes, committed }: UsageFlush) {
+        if let Ok(handle) = self.refills.try_recv() {
+            self.drain_refills(handle);
+        }
+        // An open credit request would name the caller again, so it is completed before the credits are returned.
+        for build in [UsageTracker::report_callers, UsageTracker::close_callers] {
+            let now = self.tracker.now();
+            let batch = build(&mut self.tracker, now, &prefixes);
+            if !batch.usages.is_empty() {
+                self.pending.extend(batch.split());
+                self.deliver().await;
+            }
+        }
+        // The requester may have timed out.
+        let _ = committed.send(());
     }
 
     /// Waits until there may be usage to report or credits to request.

@@ -286,6 +286,33 @@ impl UsageTracker {
         Some((key.usage(&report, self.day.0)?, asks))
     }
 
+    /// Builds the routine reports for the quotas of the callers whose IDs start with one of `prefixes`.
+    pub(super) fn report_callers(&mut self, now: f64, prefixes: &[String]) -> UsageBatch {
+        self.end_day(now);
+        let mut batch = UsageBatch::new(Vec::new(), now);
+        let ids: Vec<_> = self.keys.iter().filter(|(_, key)| key.has_prefix(prefixes)).map(|(id, _)| *id).collect();
+        for id in ids {
+            if let Some((usage, wants_credits)) = self.report_key(now, id) {
+                batch.usages.push(usage);
+                batch.accounts.push(Some((id, wants_credits)));
+            }
+        }
+        batch
+    }
+
+    /// Builds a batch that includes all unreported usage and unused credits of the callers whose IDs start with one of `prefixes`.
+    pub(super) fn close_callers(&mut self, now: f64, prefixes: &[String]) -> UsageBatch {
+        self.end_day(now);
+        let day = self.day.0;
+        let mut usages = std::mem::take(&mut self.final_reports);
+        for key in self.keys.values_mut().filter(|key| key.has_prefix(prefixes)) {
+            usages.extend(key.account.close(now).and_then(|last| key.usage(&last, day)));
+        }
+        self.buckets.gather(&mut self.counts);
+        usages.extend(self.counts.drain().map(|(_, count)| count.usage(day)));
+        UsageBatch::new(usages, now)
+    }
+
     /// Returns the final reports at shutdown, with all unreported usage and unused credits.
     pub(super) fn close(&mut self, now: f64) -> Vec<Usage> {
         self.end_day(now);
@@ -362,6 +389,10 @@ impl UsageTracker {
 }
 
 impl TrackedQuota {
+    fn has_prefix(&self, prefixes: &[String]) -> bool {
+        matches!(&self.handle.kind, BucketKind::Credits { subject, .. } if subject.has_prefix(prefixes))
+    }
+
     /// Returns whether the configuration `snapshot` still applies the same quota to this API key.
     fn applies_in(&self, snapshot: &Snapshot) -> bool {
         let BucketKind::Credits { plan_id, subject, .. } = &self.handle.kind else { return false };

@@ -14,7 +14,6 @@ use std::time::Instant;
 use sluice_http_client::HttpClient;
 use sluice_model::{function::LATEST, owner::OwnerId};
 use sluice_pipeline::SnapshotSource;
-use sluice_proto::raft::Table;
 use sluice_sign::Signer;
 use sluice_telemetry::{Counter, Metrics, metric};
 use tokio::{runtime::Handle, sync::Semaphore, task::JoinSet};
@@ -144,8 +143,8 @@ impl Deliveries {
         let mut by_owner = HashMap::<_, Vec<_>>::new();
         for ((owner, name), state) in &self.functions {
             // The error ends with the function, and the next owner of the name must not see it.
-            let is_current = served.snapshot.function_version(name, LATEST).is_some()
-                && served.snapshot.teams.owner_id(Table::Function, name) == *owner;
+            let view = served.snapshot.for_owner(owner);
+            let is_current = view.is_some_and(|view| view.function_version(name, LATEST).is_some());
             let error = state.status.error(now).filter(|_| is_current);
             by_owner.entry(owner).or_default().extend(error.map(|error| format!("function {name}: {error}")));
         }

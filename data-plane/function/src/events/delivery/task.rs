@@ -3,10 +3,9 @@
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
-use sluice_compile::{Credentials, LocalFunction};
+use sluice_compile::{Credentials, LocalFunction, OwnerSnapshot};
 use sluice_identity::Backoff;
 use sluice_model::{destination::Destination, function::LATEST};
-use sluice_proto::raft::Table;
 use tracing::warn;
 
 use super::{Clients, Counters, FunctionState, message::Message};
@@ -116,16 +115,17 @@ impl DeliveryTask {
     /// Returns the version that the event's qualifier selects now.
     fn aliased_version(&self) -> Option<Arc<LocalFunction>> {
         let qualifier = self.event.event.qualifier.as_deref()?;
-        self.clients.source.load()?.snapshot.function_version(self.event.function_name(), qualifier)
+        self.owner_view()?.function_version(self.event.function_name(), qualifier)
     }
 
     /// Returns `$LATEST` and the credentials that it may use, while the event's owner has the function.
     fn current_function(&self) -> Option<(Arc<LocalFunction>, Credentials)> {
-        let served = self.clients.source.load()?;
-        let name = self.event.function_name();
-        let latest = served.snapshot.function_version(name, LATEST)?;
-        let has_owner = served.snapshot.teams.owner_id(Table::Function, name) == self.event.owner;
-        has_owner.then(|| (latest, served.snapshot.function_credentials(name)))
+        let view = self.owner_view()?;
+        Some((view.function_version(self.event.function_name(), LATEST)?, view.credentials().clone()))
+    }
+
+    fn owner_view(&self) -> Option<OwnerSnapshot> {
+        self.clients.source.load()?.snapshot.for_owner(&self.event.owner)
     }
 
     async fn send(

@@ -36,6 +36,11 @@ impl Exchange {
         self.stage_state.as_ref()?.team.as_deref()
     }
 
+    /// The owner of the API, once the request has matched a stage.
+    pub(crate) fn owner(&self) -> Option<&sluice_model::owner::OwnerId> {
+        self.stage_state.as_ref().map(|stage_state| &stage_state.owner_id)
+    }
+
     /// The certificate that the stage presents to its backends.
     pub(crate) fn backend_certificate(&self) -> Option<&Arc<CompiledCertificate>> {
         self.stage_state.as_ref()?.backend_certificate.as_ref()

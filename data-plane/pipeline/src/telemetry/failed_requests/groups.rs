@@ -9,7 +9,7 @@ use std::ops::Range;
 use std::sync::Arc;
 use std::time::{SystemTime, UNIX_EPOCH};
 
-use sluice_model::error_report::SAMPLES_MAX;
+use sluice_model::{error_report::SAMPLES_MAX, owner::OwnerId};
 
 use super::{FailedRequestRecord, timeline::Timeline};
 use crate::util::text::beginning;
@@ -31,6 +31,8 @@ pub(crate) type RouteName<'a> = (&'a str, &'static str);
 #[derive(Debug, Clone)]
 #[non_exhaustive]
 pub struct FailureGroup {
+    /// The owner that the API had when the requests arrived.
+    pub owner: Option<OwnerId>,
     /// The resource path; empty if no route matched.
     pub resource: String,
     /// The route's HTTP method, or the event type of a WebSocket route.
@@ -45,7 +47,7 @@ pub struct FailureGroup {
 
 #[derive(Debug)]
 struct Entry {
-    /// The hash of the stage, route, status and phase.
+    /// The hash of the owner, stage, route, status and phase.
     route_hash: u64,
     /// The hash of the reason's pattern; `None` if the group combines different reasons.
     reason_hash: Option<u64>,
@@ -63,10 +65,10 @@ pub(super) struct GroupTable {
 }
 
 impl GroupTable {
-    pub(super) fn add(&mut self, route: RouteName<'_>, record: FailedRequestRecord) {
+    pub(super) fn add(&mut self, owner: Option<&OwnerId>, route: RouteName<'_>, record: FailedRequestRecord) {
         let record = truncated(record);
         let now_ms = unix_ms(record.answered);
-        let route_hash = self.hasher.hash_one((&record.stage, route, record.status, record.phase));
+        let route_hash = self.hasher.hash_one((owner, &record.stage, route, record.status, record.phase));
         let mut hasher = self.hasher.build_hasher();
         pattern(&record.reason).for_each(|word| word.hash(&mut hasher));
         let api_id = record.stage.as_ref().map(|stage| Arc::clone(&stage.0)).unwrap_or_default();
@@ -77,6 +79,7 @@ impl GroupTable {
         if found.is_none() {
             let words: Vec<_> = if reason_hash.is_some() { pattern(&record.reason).collect() } else { Vec::new() };
             let group = FailureGroup {
+                owner: owner.cloned(),
                 resource: route.0.to_owned(),
                 method: route.1,
                 reason_pattern: words.join(" "),
@@ -115,8 +118,9 @@ impl GroupTable {
         counted.filter(|(_, count)| *count > 0).map(|(entry, count)| (entry.group.clone(), count)).collect()
     }
 
-    pub(super) fn samples(&self) -> impl Iterator<Item = &FailedRequestRecord> {
-        self.apis.values().flatten().flat_map(|entry| &entry.group.samples)
+    pub(super) fn samples(&self) -> impl Iterator<Item = (&FailedRequestRecord, &Option<OwnerId>)> {
+        let groups = self.apis.values().flatten().map(|entry| &entry.group);
+        groups.flat_map(|group| group.samples.iter().map(|sample| (sample, &group.owner)))
     }
 }
 
@@ -166,7 +170,7 @@ mod tests {
     #[test]
     fn reasons_that_differ_in_numbers_share_a_group() {
         let mut table = GroupTable::default();
-        (0..50).for_each(|ms| table.add(("/a", "GET"), record("shop", format!("timeout after {ms} ms"))));
+        (0..50).for_each(|ms| table.add(None, ("/a", "GET"), record("shop", format!("timeout after {ms} ms"))));
         assert_eq!(counts(&table), [("timeout after * ms".to_owned(), 50)]);
         assert_eq!(table.samples().count(), SAMPLES_MAX);
     }
@@ -174,16 +178,17 @@ mod tests {
     #[test]
     fn excess_reasons_are_counted_together_and_truncated() {
         let mut table = GroupTable::default();
-        (1..=1_000).for_each(|length| table.add(("/a", "GET"), record("shop", "é".repeat(length))));
+        (1..=1_000).for_each(|length| table.add(None, ("/a", "GET"), record("shop", "é".repeat(length))));
         assert_eq!(counts(&table)[REASONS_MAX..], [(String::new(), 992)]);
-        assert!(table.samples().all(|sample| sample.reason.len() <= REASON_BYTES_MAX + "…".len()));
+        assert!(table.samples().all(|(sample, _)| sample.reason.len() <= REASON_BYTES_MAX + "…".len()));
     }
 
     #[test]
     fn a_noisy_api_evicts_only_its_own_groups() {
         let mut table = GroupTable::default();
-        table.add(("/a", "GET"), record("quiet", "rare".into()));
-        (0..1_000).for_each(|route| table.add((format!("/{route}").as_str(), "GET"), record("noisy", "often".into())));
+        table.add(None, ("/a", "GET"), record("quiet", "rare".into()));
+        (0..1_000)
+            .for_each(|route| table.add(None, (format!("/{route}").as_str(), "GET"), record("noisy", "often".into())));
         assert_eq!(counts(&table).len(), GROUPS_MAX);
         assert!(counts(&table).contains(&("rare".to_owned(), 1)));
     }

@@ -68,7 +68,7 @@ pub(super) fn key(mapped: &Mapped<'_>, reverse_proxy: Option<&ReverseProxy>, exc
         parts.add_absent();
     }
     // Earlier releases compute a key without the team, and must find the same entries.
-    let team = routed.view.snapshot.teams.api_owner(&routed.stage.api_id).filter(|team| team.has_stored_id);
+    let team = exchange.team().filter(|team| team.has_stored_id);
     is_plain.then(|| team.map_or(parts.key(), |team| parts.key().for_team(team.id.as_str())))
 }
 
