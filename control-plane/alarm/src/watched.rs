@@ -65,12 +65,12 @@ impl Watched {
         let judged_ms = if is_judged { judged.up_to_ms / rule.series.period_ms * rule.series.period_ms } else { 0 };
         let visible = view.for_holder(Table::Alarm, &alarm.alarm_name);
         let api_ids = alarm.dimensions.get(API_NAME).map(|name| visible.by_name(Table::RestApi, name).concat());
-        let team = view.owner_of(Table::Alarm, &[&alarm.alarm_name]).filter(|_| watches_functions(&alarm));
+        let team = visible.team().filter(|_| watches_functions(&alarm));
         Some(Self {
             alarm,
             rule,
             api_ids,
-            owner_id: team.map(|team| view.team_id(&team).to_string()).unwrap_or_default(),
+            owner_id: team.map(|team| view.team_id(team).to_string()).unwrap_or_default(),
             account: account.clone(),
             version: stored.version,
             state,

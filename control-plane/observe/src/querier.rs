@@ -8,6 +8,7 @@ use std::{
 
 use prost::Message as _;
 use sluice_identity::{Channel, TeamMembership};
+use sluice_model::owner::Owner;
 use sluice_proto::telemetry::{
     Asker, GetFramesReply, GetFramesRequest, GetLinesReply, GetLinesRequest, GetSumsReply, GetSumsRequest, TeamFilter,
 };
@@ -83,11 +84,12 @@ impl ClusterQuerier {
         let team = request.extensions().get::<TeamMembership>()?.team();
         let view = self.raft.view();
         let owner_id = view.team_id(team).to_string();
+        let view = view.for_owner(Owner::from_name(team));
         if table == Table::WebAcl {
-            return Some(TeamFilter { ids: web_acl_metric_names(&view, team), owner_id });
+            return Some(TeamFilter { ids: web_acl_metric_names(&view), owner_id });
         }
         let mut ids = view.ids_of_team(team, table);
-        ids.retain(|id| view.ownership(table, id).team == team);
+        ids.retain(|id| view.owns(table, id));
         ids.sort_unstable();
         Some(TeamFilter { ids, owner_id })
     }
@@ -116,13 +118,13 @@ impl ClusterQuerier {
     }
 }
 
-/// Returns the sorted metric names that only the web ACLs of `team` have. Web ACLs with the same metric name share their series.
-fn web_acl_metric_names<T: Tables>(view: &View<T>, team: &str) -> Vec<String> {
+/// Returns the sorted metric names that only the web ACLs of the view's owner have. Web ACLs with the same metric name share their series.
+fn web_acl_metric_names<T: Tables>(view: &View<T>) -> Vec<String> {
     let (mut own, mut foreign) = (BTreeSet::new(), BTreeSet::new());
-    for (key, stored) in view.list::<&str>(Table::WebAcl, &[], None, usize::MAX - 1).items {
+    for (key, stored) in view.all_owners().list::<&str>(Table::WebAcl, &[], None, usize::MAX - 1).items {
         let Ok(acl) = WebAcl::decode(stored.bytes) else { continue };
         let configured = acl.visibility_config.map(|config| config.metric_name).filter(|name| !name.is_empty());
-        let names = if view.owner_of(Table::WebAcl, &key).as_deref() == Some(team) { &mut own } else { &mut foreign };
+        let names = if view.owns(Table::WebAcl, &key.concat()) { &mut own } else { &mut foreign };
         names.insert(configured.unwrap_or(if acl.name.is_empty() { acl.id } else { acl.name }));
     }
     own.difference(&foreign).cloned().collect()

@@ -37,7 +37,7 @@ impl<R: Replica> Store<R> {
         let audit = self.audit(&stage, &lines);
         let plan =
             move |planner: &Planner<'_>| Ok(vec![planner.replace_stage(&planner.with_rollout(&stage, next), version)?]);
-        if self.commit(Some(audit), plan).await {
+        if self.commit(api_id.clone(), Some(audit), plan).await {
             info!(api_id, stage = name, decision = lines.join("; "), "rollout changed");
         }
     }
@@ -51,35 +51,34 @@ impl<R: Replica> Store<R> {
         };
         let deletes = is_unused(&self.replica.view());
         let audit = deletes.then(|| self.audit(&stage, &[format!("delete the baseline deployment {id}")]));
+        let api_id = stage.api_id.clone();
         stage.rollout.get_or_insert_default().delete_baseline = None;
         let plan = move |planner: &Planner<'_>| {
             let deletion = deletes.then(|| removal(RowRef { table: Table::Deployment.into(), key }, None));
             Ok([planner.replace_stage(&stage, version)?].into_iter().chain(deletion).collect())
         };
-        self.commit(audit, plan).await;
+        self.commit(api_id, audit, plan).await;
     }
 
     /// Removes a delivered event from its stage.
     pub(crate) async fn remove_event(&self, key: StageKey, event: Rollout) {
+        let api_id = key[0].clone();
         let plan = move |planner: &Planner<'_>| {
             let Some(mut found) = read::find::<Stage>(planner.view, &key) else { return Ok(Vec::new()) };
             found.document.pending_rollout_events.retain(|pending| *pending != event);
             Ok(vec![planner.replace_stage(&found.document, found.version)?])
         };
-        self.commit(None, plan).await;
+        self.commit(api_id, None, plan).await;
     }
 
     fn audit(&self, stage: &Stage, lines: &[String]) -> AuditCall {
         let subject = format!("stage {} of api {}", stage.stage_name, stage.api_id);
         let lines = [&subject].into_iter().chain(lines);
-        let view = self.replica.view();
-        let team = view.owner_of(Table::RestApi, &[&stage.api_id]);
         AuditCall {
             role: "control".to_owned(),
             taken_by: self.node_id.clone(),
             method: AUDIT_METHOD.to_owned(),
             rows: lines.map(|line| line.chars().take(AUDIT_LINE_CHARS_MAX).collect()).collect(),
-            team: team.map(|team| view.team_id(&team).to_string()).unwrap_or_default(),
             ..AuditCall::default()
         }
     }
@@ -87,15 +86,20 @@ impl<R: Replica> Store<R> {
     /// Plans and proposes a change, and returns whether it was committed. After a failure, the next pass starts from the stored state.
     async fn commit(
         &self,
+        api_id: String,
         audit: Option<AuditCall>,
         plan: impl FnOnce(&Planner<'_>) -> Result<Vec<RowChange>, AdminError> + Send + 'static,
     ) -> bool {
         let (view, tools) = (self.replica.view(), Arc::clone(&self.tools));
         let time_ms = self.replica.now_ms().unwrap_or(0).max(view.stamp());
-        let stamp = Stamp { actor: format!("node:{}", self.node_id), time_ms, audit, request: None };
+        let mut stamp = Stamp { actor: format!("node:{}", self.node_id), time_ms, audit, request: None };
         // Finding a stage's references reads its deployments.
         let planned = tokio::task::spawn_blocking(move || {
-            let rows = plan(&Planner::new(&view, &tools, &mut Ids::for_request(&stamp.actor, &[]), &stamp))?;
+            let view = sluice_state::OwnerView::for_row(&view, Table::RestApi, &[api_id]);
+            if let (Some(audit), Some(team)) = (&mut stamp.audit, view.scope_owner().team()) {
+                audit.team = view.team_id(team).to_string();
+            }
+            let rows = plan(&Planner::for_owner(&view, &tools, &mut Ids::for_request(&stamp.actor, &[]), &stamp))?;
             Ok::<_, AdminError>(change(stamp, rows))
         });
         let error = match planned.await {

@@ -274,8 +274,8 @@ impl<R: Replica> Gate for NodeGate<R> {
         if view.get(Table::Alarm, &[alarm]).is_none() {
             return Err(OutsideError::Denied("the alarm was deleted".to_owned()));
         }
-        let team = view.owner_of(Table::Alarm, &[alarm]);
-        let name = topic_credential(&view, team.as_deref()).map_err(|command| {
+        let owner = view.owner(Table::Alarm, alarm);
+        let name = topic_credential(&view, &owner).map_err(|command| {
             OutsideError::NotRelayed(format!("the alarm has no credential; ask an admin to run `{command}`"))
         })?;
         self.open_credential(&view, &name, "sns")

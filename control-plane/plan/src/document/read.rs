@@ -142,6 +142,12 @@ pub fn all<N: ResourceKind>(view: &StateView) -> Vec<N> {
     rows.iter().filter_map(|(_, stored)| decode_row(N::TABLE, &stored.bytes)).collect()
 }
 
+/// Reads a document that [`View::refs_to`](sluice_state::View::refs_to) has returned. It may be another owner's, if that one has a share.
+pub(crate) fn referrer<N: ResourceKind>(view: &StateView, key: &[String]) -> Option<N> {
+    let stored = view.get(N::TABLE, key).or_else(|| view.all_owners().get(N::TABLE, key))?;
+    decode_row(N::TABLE, &stored.bytes)
+}
+
 /// Returns the resource policy of a deployment.
 pub fn deployed_policy(view: &StateView, api_id: &str, deployment_id: &str) -> Option<String> {
     let (_, deployment) = view.deployment(api_id, deployment_id)?;
@@ -272,4 +278,10 @@ pub fn decode<M: Message + Default>(table: Table, bytes: &[u8]) -> Option<M> {
 /// Returns the name of the account's default credential.
 pub fn default_credential(view: &StateView) -> Option<String> {
     by_id::<sluice_proto::model::Account>(view, sluice_model::ids::ACCOUNT_ID)?.default_credential
+}
+
+/// Returns the name of an owner's default credential, even if the owner may not use it: the team's own, or else the account's.
+pub fn default_credential_for(view: &StateView, owner: &sluice_model::owner::Owner) -> Option<String> {
+    let own = owner.team().and_then(|team| view.team_settings(team)?.default_credential);
+    own.or_else(|| default_credential(&view.for_owner(sluice_model::owner::Owner::Platform)))
 }

@@ -22,7 +22,7 @@ use crate::{
     error::{AdminError, fault},
     files::{
         export::json_of,
-        names::{ANY_API, Names, Usage},
+        names::{ANY_API, Names},
         spec::Spec,
     },
 };
@@ -89,13 +89,15 @@ impl FileDocument for TrustStore {
 
 /// Adds the stored mappings of the teams that share a domain, which the file of its owner does not list. A member's view lacks them.
 fn retain_mappings_of_teams(view: &StateView, domain: &mut DomainName) {
-    let shared_with = view.ownership(Table::DomainName, &domain.domain_name).shared_with;
     let stored = read::by_id::<DomainName>(view, &domain.domain_name).filter(|_| view.team().is_none());
     for mapping in stored.unwrap_or_default().mappings {
-        let of_api = view.ownership(Table::RestApi, &mapping.api_id);
+        let mapper = view.for_holder(Table::RestApi, &mapping.api_id);
+        let name = &domain.domain_name;
+        let is_sharer = !mapper.owns(Table::DomainName, name) && mapper.get(Table::DomainName, &[name]).is_some();
+        let is_of_platform = view.for_owner(Owner::Platform).may_use(Table::RestApi, &mapping.api_id);
         let is_listed =
             domain.mappings.iter().any(|one| (&one.base_path, &one.api_id) == (&mapping.base_path, &mapping.api_id));
-        if !is_listed && shared_with.contains(&of_api.team) && !Owner::Platform.may_use(&of_api) {
+        if !is_listed && is_sharer && !is_of_platform {
             domain.mappings.push(mapping);
         }
     }
@@ -141,7 +143,9 @@ fn name_domain_references(view: &StateView, spec: &mut Value) {
             target.shift_remove("id");
             let api = target.get("apiId").and_then(Value::as_str).and_then(|id| read::by_id::<RestApi>(view, id));
             // An API that its name would not select retains its ID.
-            let selected = |name: &str| super::names::selectable(view, Table::RestApi, name, Usage::Reference);
+            let selected = |name: &str| {
+                super::names::selectable(view, Table::RestApi, name, sluice_model::owner::NameUse::Reference)
+            };
             if let Some(api) = api.filter(|api| selected(&api.name) == [api.id.as_str()]) {
                 target.shift_remove("apiId");
                 target.insert("api".to_owned(), api.name.into());

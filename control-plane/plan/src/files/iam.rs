@@ -28,7 +28,7 @@ use sluice_proto::{
 use super::{
     document::FileDocument,
     export::{json_of, set},
-    names::{Names, check_owner},
+    names::Names,
     spec::Spec,
 };
 use crate::{StateView, document::read, error::AdminError};
@@ -123,7 +123,7 @@ impl FileDocument for IamAccessKey {
     /// A new key gets the owner of its user, so the user's name must be one that the files may select.
     fn identify(&mut self, name: &str, view: &StateView) -> Result<Option<u64>, AdminError> {
         name.clone_into(&mut self.access_key_id);
-        check_owner(view, Table::IamUser, &self.user_name, "spec.userName").map(|_| None)
+        crate::team::check_definition(view, Table::IamUser, &self.user_name, "spec.userName").map(|_| None)
     }
 
     /// Excludes management-only access keys from exports, because configuration files cannot create them.

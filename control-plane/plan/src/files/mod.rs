@@ -38,6 +38,7 @@ use sluice_proto::{
     model::Diagnostic,
     raft::{Command, RowChange, Stamp},
 };
+use sluice_state::OwnerView;
 
 use crate::StateView;
 
@@ -58,6 +59,7 @@ use crate::{
     files::names::{Names, base_kind},
     function_code::placeholder_rows,
     planner::{DryRun, OperationPlan, Planner, Tools, put_row},
+    team::{check_definition, explain_missing},
 };
 
 /// Maximum number of objects in one apply request.
@@ -148,12 +150,24 @@ impl Effect {
     }
 }
 
+/// Like [`plan_files_for_owner`]. A view of all owners counts as the platform's.
+#[deprecated(note = "use `plan_files_for_owner`")]
+pub fn plan_files(
+    base: &StateView,
+    tools: &Tools,
+    ids: &mut Ids,
+    stamp: &Stamp,
+    files: &Files,
+) -> Result<FilesPlan, AdminError> {
+    plan_files_for_owner(&OwnerView::new(base), tools, ids, stamp, files)
+}
+
 /// Plans the changes that make the state `base` match `files`.
 ///
 /// # Errors
 /// `Invalid`, with the diagnostics of all objects.
-pub fn plan_files(
-    base: &StateView,
+pub fn plan_files_for_owner(
+    base: &OwnerView<'_>,
     tools: &Tools,
     ids: &mut Ids,
     stamp: &Stamp,
@@ -170,11 +184,13 @@ pub fn plan_files(
     for (kind, index) in order {
         let object = &objects[index];
         ids.start_operation(index);
-        let mut planner = Planner::new(dry_run.view(), tools, ids, stamp);
+        let view = names::defining_view(dry_run.view(), kind.table, &object.name);
+        let mut planner = Planner::for_owner(&view, tools, ids, stamp);
         let planned = spec::check_weight(object)
             .and_then(|()| plan_object(&mut planner, kind, object, &names, files))
+            .map_err(|error| explain_missing(&view, error))
             .and_then(|mut planned| {
-                planned.warnings.extend(names::check_owner(planner.view, kind.table, &planned.id, "name")?);
+                planned.warnings.extend(check_definition(planner.view, kind.table, &planned.id, "name")?);
                 Ok(planned)
             })
             .and_then(|planned| owned(planner.view, owner.as_ref(), object, planned))
@@ -208,7 +224,8 @@ pub fn plan_files(
     if !faults.is_empty() {
         return Err(AdminError::faults(faults));
     }
-    let mut planner = Planner::new(dry_run.view(), tools, ids, stamp);
+    let view = OwnerView::new(dry_run.view());
+    let mut planner = Planner::for_owner(&view, tools, ids, stamp);
     plan.auto_deploy(&mut planner, base)?;
     Ok(plan)
 }

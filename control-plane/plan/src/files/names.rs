@@ -1,18 +1,16 @@
 //! Resolves the names in configuration files to IDs.
-//!
-//! The platform's files are planned on the view of all owners, but a name that a team has chosen never selects an object for them.
 
 use std::collections::BTreeMap;
 
-use sluice_model::{owner::Owner, protocol::Protocol};
-use sluice_proto::{model::Diagnostic, raft::Table};
-
-use crate::{
-    StateView,
-    document::read,
-    error::{AdminError, fault},
-    protocol::check_unchanged,
+use sluice_model::{
+    log_group::row_key,
+    owner::{NameUse, Owner, Selection},
+    protocol::Protocol,
 };
+use sluice_proto::raft::Table;
+use sluice_state::{OwnerView, has_generated_ids};
+
+use crate::{StateView, document::read, error::AdminError, protocol::check_unchanged};
 
 /// The kind under which APIs of all types are referred to and owned.
 pub(super) const ANY_API: &str = "RestApi";
@@ -82,7 +80,7 @@ pub(super) fn present(
     name: &str,
     at: &str,
 ) -> Result<Option<String>, AdminError> {
-    single(selectable(view, table, name, Usage::Definition), kind, name, at)
+    single(selectable(view, table, name, NameUse::Definition), kind, name, at)
 }
 
 /// Like [`present`], for a name that refers to the object instead of defining it.
@@ -93,52 +91,37 @@ pub(super) fn referenced(
     name: &str,
     at: &str,
 ) -> Result<Option<String>, AdminError> {
-    single(selectable(view, table, name, Usage::Reference), kind, name, at)
+    single(selectable(view, table, name, NameUse::Reference), kind, name, at)
 }
 
-/// The role of a name in a file.
-#[derive(Clone, Copy, PartialEq, Eq)]
-pub(super) enum Usage {
-    Definition,
-    Reference,
-}
-
-/// Returns the IDs of the objects that a name selects. The caller's own objects hide those of other owners.
-pub(super) fn selectable(view: &StateView, table: Table, name: &str, usage: Usage) -> Vec<String> {
-    let caller = Owner::from_name(view.team().unwrap_or_default());
-    let ids = read::ids_by_name(view, table, name).into_iter();
-    let (own, mut others): (Vec<_>, Vec<_>) = ids.partition(|id| caller.owns(&view.ownership(table, id)));
-    others.retain(|id| {
-        let ownership = view.ownership(table, id);
-        caller != Owner::Platform
-            || !ownership.named_by_team
-            || (usage == Usage::Reference && caller.may_use(&ownership))
-    });
+/// Returns the IDs of the objects that a name selects. The objects of the view's owner hide those of other owners.
+pub(super) fn selectable(view: &StateView, table: Table, name: &str, name_use: NameUse) -> Vec<String> {
+    // The platform's files can define an assigned object, but the names that its team has chosen define nothing for them.
+    let platform = view.for_owner(Owner::Platform);
+    let is_platform_definition = name_use == NameUse::Definition && view.team().is_none();
+    let caller: &StateView = if is_platform_definition { &platform } else { view };
+    let mut own = Vec::new();
+    let mut others = Vec::new();
+    for id in read::ids_by_name(view, table, name) {
+        match caller.selection(table, &id, name_use) {
+            Selection::Own => own.push(id),
+            Selection::Foreign(_) => others.push(id),
+            _ => {}
+        }
+    }
     if own.is_empty() { others } else { own }
 }
 
-/// Returns a warning if the platform's files define an object that a team owns.
-///
-/// # Errors
-/// `Invalid` if the team chose the object's name.
-pub(super) fn check_owner(
-    view: &StateView,
-    table: Table,
-    id: &str,
-    at: &str,
-) -> Result<Option<Diagnostic>, AdminError> {
-    let ownership = view.ownership(table, id);
-    let team = &ownership.team;
-    if view.team().is_some() || team.is_empty() {
-        return Ok(None);
+/// Returns the view on which to plan the object that a file defines: that of its owner, or the caller's for a new one.
+pub(super) fn defining_view<'a>(view: &'a StateView<'a>, table: Table, name: &str) -> OwnerView<'a> {
+    match selectable(view, table, name, NameUse::Definition).as_slice() {
+        [id] => OwnerView::for_row(view, table, &[id]),
+        // A key is unique in the cluster. `check_definition` rejects one that the files cannot select.
+        [] if table == Table::IamAccessKey || !has_generated_ids(table) => {
+            OwnerView::for_row(view, table, &[row_key(name)])
+        }
+        _ => OwnerView::new(view),
     }
-    let message = format!("the object belongs to team {team}");
-    if ownership.named_by_team {
-        let hint = format!("use another name, or pass --team {team} to change that team's object");
-        return Err(AdminError::faults(vec![fault("team-object", at, message, hint)]));
-    }
-    let hint = format!("its members can read what you apply; pass --team {team} if that is intended");
-    Ok(Some(Diagnostic { severity: "warning".to_owned(), ..fault("team-object", at, message, hint) }))
 }
 
 /// Returns the ID of the stored API with this name and type, if any.
@@ -146,7 +129,7 @@ pub(super) fn check_owner(
 /// # Errors
 /// `Invalid` if the name is ambiguous, or belongs only to an API of another type. An API's type cannot change.
 pub(super) fn present_api(view: &StateView, protocol: Protocol, name: &str) -> Result<Option<String>, AdminError> {
-    let ids = selectable(view, Table::RestApi, name, Usage::Definition).into_iter();
+    let ids = selectable(view, Table::RestApi, name, NameUse::Definition).into_iter();
     let (same, others): (Vec<_>, Vec<_>) = ids.partition(|id| read::protocol(view, id) == protocol);
     if let Some(other) = others.first().filter(|_| same.is_empty()) {
         check_unchanged(name, read::protocol(view, other), protocol)?;

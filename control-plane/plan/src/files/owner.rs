@@ -104,9 +104,14 @@ impl Owner {
             let ids = owned.iter().filter(|key| key[0] == kind).map(|key| key[1].clone());
             let ids = ids.filter(|id| !applied.contains(&(kind.to_owned(), id.clone())));
             // Each team chooses its own labels, so the same label can occur in several teams.
-            let ids = ids.filter(|id| view.owner_of(table, &[id]).as_deref() == view.team());
+            let ids = ids.filter(|id| view.owns(table, id));
             removed.extend(ids.filter_map(|id| pruned(view, kind, table, id)));
         }
+        // A team refers to its default credential, against the order of the kinds.
+        removed.sort_by_cached_key(|object| {
+            let users = || view.refs_to(Table::Credential, &[&object.result.id], usize::MAX - 1);
+            object.result.kind == "Credential" && users().iter().any(|(table, _)| *table == Table::Team)
+        });
         removed
     }
 }

@@ -30,9 +30,7 @@ impl Planner<'_> {
         let (_, expected) = self.present(&alarm, expected)?;
         let rows = vec![self.row(&alarm, Vec::new(), expected)?];
         let mut warnings = Vec::from_iter(self.not_there(&alarm));
-        // A new alarm has no owner yet.
-        let team = self.view.team().map(str::to_owned).or_else(|| review::owning_team(self.view, &alarm));
-        warnings.extend(review::action_warnings(self.view, &alarm, team.as_deref()).into_iter().map(Diagnostic::from));
+        warnings.extend(review::action_warnings(self.view, &alarm).into_iter().map(Diagnostic::from));
         Ok(OperationPlan { warnings, ..planned(alarm, rows) })
     }
 

@@ -139,7 +139,9 @@ impl Planner<'_> {
                 result.rows.push(self.row(&api, Vec::new(), version)?);
             }
             if stages.iter().any(|stage| stage.document.auto_deploy()) {
-                self.update_stages(api_id, version.unwrap_or(0), stages, &mut result)?;
+                let view = sluice_state::OwnerView::for_row(self.view, Table::RestApi, &[api_id]);
+                let mut planner = Planner { view: &view, tools: self.tools, ids: self.ids, now_ms: self.now_ms };
+                planner.update_stages(api_id, version.unwrap_or(0), stages, &mut result)?;
             }
         }
         Ok(result)

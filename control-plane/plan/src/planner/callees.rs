@@ -3,7 +3,7 @@
 use bytes::Bytes;
 use prost::Message as _;
 use sluice_compile::{Callees, Credentials, Entry, Functions, UserPools, VpcLinks, callees_needed, functions_needed};
-use sluice_model::{AwsAccount, CredentialKey, function::has_policy, ids::ACCOUNT_ID, owner::Owner};
+use sluice_model::{AwsAccount, CredentialKey, function::has_policy, ids::ACCOUNT_ID};
 use sluice_proto::{
     model::{Diagnostic, Function, Stage},
     raft::{RowRef, Table},
@@ -69,9 +69,8 @@ pub(super) fn callees(view: &StateView, key: &CredentialKey, versions: &[&[Entry
 
 /// Returns a function that is shared with the view's team, if it has a policy that could admit the team. Data nodes evaluate the policy.
 fn foreign_function(view: &StateView, name: &str) -> Option<Bytes> {
-    let team = view.team().filter(|_| view.get(Table::Function, &[name]).is_none())?;
-    view.may_refer(&Owner::from_name(team), &view.ownership(Table::Function, name)).then_some(())?;
-    let function = read::by_id::<Function>(&view.unscoped(), name).filter(has_policy)?;
+    let shared = view.get_referenced(Table::Function, name).filter(|_| view.get(Table::Function, &[name]).is_none())?;
+    let function = read::decode::<Function>(Table::Function, &shared.bytes).filter(has_policy)?;
     // The team's view lacks the function's credential.
     Some(Function { credential: None, ..function }.encode_to_vec().into())
 }
@@ -82,13 +81,13 @@ pub(super) fn credentials(view: &StateView, key: &CredentialKey) -> Credentials 
     let account = view.get(Table::Account, &[ACCOUNT_ID]).map(|stored| stored.bytes);
     // A team can be granted the default credential without seeing it.
     let hidden = read::default_credential(view).filter(|name| is_missing_credential(view, Table::Credential, name));
-    let default = hidden.and_then(|name| view.unscoped().get(Table::Credential, &[name]));
+    let default = hidden.and_then(|name| view.all_owners().get(Table::Credential, &[name]));
     Credentials::open(
         rows.iter().map(|(_, stored)| stored).chain(&default).map(|stored| &*stored.bytes),
         key,
         account.as_deref(),
     )
-    .with_shared(|name| view.team().is_some_and(|team| view.owner(Table::Credential, name).name() != team))
+    .with_shared(|name| view.team().is_some() && !view.owns(Table::Credential, name))
 }
 
 /// Returns a warning for each role of a deployment that falls back to the default credential.

@@ -1,10 +1,19 @@
 //! Plans changes to the credentials that sign requests to AWS services.
 
-use sluice_model::check::credential::{check, is_name};
-use sluice_proto::model::Credential;
+use sluice_model::{
+    check::credential::{check, is_name},
+    owner::{NameUse, Selection},
+};
+use sluice_proto::{
+    model::{Credential, Function},
+    raft::Table,
+};
 
 use super::{OperationPlan, Planner, checked, planned};
-use crate::error::AdminError;
+use crate::{
+    document::read,
+    error::{AdminError, Reason},
+};
 
 impl Planner<'_> {
     /// Creates or replaces a credential. The response contains its secrets encrypted.
@@ -23,6 +32,34 @@ impl Planner<'_> {
         Ok(planned(credential, rows))
     }
 
+    /// Rejects the deletion of a credential that a local function's role names. That function would get the default credential instead.
+    ///
+    /// Such a function has no reference to the row, because the credential can be created later.
+    pub(super) fn credential_is_free(&self, name: &str) -> Result<(), AdminError> {
+        for (key, stored) in self.view.all_owners().list::<&str>(Table::Function, &[], None, usize::MAX - 1).items {
+            let function_name = key.concat();
+            let user = match self.view.selection(Table::Function, &function_name, NameUse::Reference) {
+                Selection::Foreign(owner) | Selection::Denied(owner) => {
+                    let is_shared = self.view.for_owner(owner.clone()).get(Table::Credential, &[name]).is_some();
+                    is_shared.then(|| (stored, format!("a function of {owner}")))
+                }
+                // The same change may have edited or deleted the function.
+                _ => self.view.get(Table::Function, &key).map(|own| (own, format!("function {function_name}"))),
+            };
+            if let Some((row, user)) = user
+                && read::decode(Table::Function, &row.bytes).is_some_and(|function| has_role(&function, name))
+            {
+                return Err(AdminError::new(
+                    Reason::Conflict,
+                    format!(
+                        "credential {name} is in use: the role of {user} names it; change that role, and delete the versions that have it"
+                    ),
+                ));
+            }
+        }
+        Ok(())
+    }
+
     /// Validates a credential and encrypts its secrets for storage.
     pub(crate) fn sealed(&self, mut credential: Credential) -> Result<Credential, AdminError> {
         credential.for_functions.take_if(|is_marked| !*is_marked);
@@ -32,4 +69,11 @@ impl Planner<'_> {
         let unopened = self.tools.secrets.credentials(self.view)?.seal_secrets(&mut credential);
         if unopened.has_errors() { Err(AdminError::faults(unopened.into_messages())) } else { Ok(credential) }
     }
+}
+
+/// Returns whether any version of a local function has the role `name`.
+fn has_role(function: &Function, name: &str) -> bool {
+    let published = function.versions.values().map(|version| &version.lambda_settings);
+    let mut settings = published.chain([&function.lambda_settings]).flatten();
+    function.code.is_some() && settings.any(|settings| settings.role().rsplit('/').next() == Some(name))
 }

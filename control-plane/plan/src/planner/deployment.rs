@@ -11,6 +11,7 @@ use super::{
     OperationPlan, Planner, Tools,
     callees::{callees, default_credential_warnings},
     check_id, checked, missing, planned, seconds,
+    usage::caller_coverage::coverage_warning,
 };
 use crate::{
     StateView,
@@ -53,6 +54,12 @@ impl Tools {
         let mut warnings = self.compiler.compile(deployment, entries, &credentials, staging)?;
         warnings.extend(self.function_host_warnings(view, &callees, entries, stage));
         warnings.extend(default_credential_warnings(view, entries, stage));
+        if let Some(stage) = stage
+            && let Some(warning) = coverage_warning(view, stage, entries)
+        {
+            let at = format!("stages[{:?}].{}", stage.stage_name, warning.at);
+            warnings.push(Diagnostic { at, ..warning.into() });
+        }
         Ok(warnings)
     }
 }

@@ -15,7 +15,12 @@ pub struct DryRun<'a> {
 impl<'a> DryRun<'a> {
     /// Starts from the committed state `base`.
     pub fn new(base: &'a StateView<'a>, stamp: &Stamp) -> Self {
-        Self { draft: View(Draft::new(&base.0)), stamp: Stamp { request: None, audit: None, ..stamp.clone() } }
+        // An operator's change can select another owner for each operation, so its filter goes on top of the draft.
+        let tables = match base.0.scope() {
+            Some((_, unrestricted)) if base.0.name_owner().is_some() => unrestricted,
+            _ => &base.0,
+        };
+        Self { draft: View(Draft::new(tables)), stamp: Stamp { request: None, audit: None, ..stamp.clone() } }
     }
 
     /// Returns the state with everything that has been applied to the draft.

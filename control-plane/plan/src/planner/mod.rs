@@ -21,6 +21,7 @@ mod row;
 mod served;
 mod stage;
 mod stage_review;
+mod subject;
 mod usage;
 mod vpc_link;
 
@@ -34,6 +35,7 @@ use sluice_proto::{
     model::{Deployment, Diagnostic, Document, DomainName, Kind, Ref, Stage, document},
     raft::{PutRow, RowChange, RowRef, Stamp},
 };
+use sluice_state::OwnerView;
 
 use self::row::expect;
 use crate::{
@@ -49,6 +51,7 @@ use crate::{
     },
     error::AdminError,
     secrets::Secrets,
+    team::explain_missing,
 };
 
 pub(crate) use crate::document::change::PENDING;
@@ -74,7 +77,7 @@ pub use stage::{
 };
 pub use stage_review::{StageReview, StageReviewCache};
 pub(crate) use usage::is_developer_key;
-pub use usage::{Developer, joined, key_fields, key_row, printable, shared_stage, without_secrets};
+pub use usage::{Developer, developer_keys, joined, key_fields, key_row, printable, shared_stage, without_secrets};
 
 /// Maximum number of operations in one change.
 const OPERATIONS_MAX: usize = 1_000;
@@ -181,12 +184,24 @@ pub struct OperationResult {
     pub document: Option<Document>,
 }
 
+/// Like [`plan_for_owner`]. A view of all owners counts as the platform's.
+#[deprecated(note = "use `plan_for_owner`")]
+pub fn plan(
+    base: &StateView,
+    tools: &Tools,
+    ids: &mut Ids,
+    stamp: &Stamp,
+    operations: &[Operation],
+) -> Result<Vec<OperationPlan>, AdminError> {
+    plan_for_owner(&OwnerView::new(base), tools, ids, stamp, operations)
+}
+
 /// Plans all operations of a change against `base`. Each sees the effects of the earlier ones.
 ///
 /// # Errors
 /// The error of the first operation that fails. With several operations, its field paths start with `operations[n]`.
-pub fn plan(
-    base: &StateView,
+pub fn plan_for_owner(
+    base: &OwnerView<'_>,
     tools: &Tools,
     ids: &mut Ids,
     stamp: &Stamp,
@@ -204,7 +219,10 @@ pub fn plan(
             _ => error.under(&format!("operations[{index}]")),
         };
         ids.start_operation(index);
-        let next = Planner::new(dry_run.view(), tools, ids, stamp).operation(operation).map_err(place)?;
+        let (view, warning) = subject::select(dry_run.view(), operation).map_err(place)?;
+        let next = Planner::for_owner(&view, tools, ids, stamp).operation(operation);
+        let mut next = next.map_err(|error| place(explain_missing(&view, error)))?;
+        next.warnings.extend(warning);
         if index + 1 < operations.len() {
             dry_run.play(&next.rows).map_err(place)?;
         }
@@ -214,7 +232,8 @@ pub fn plan(
     let api_ids = changed_apis(dry_run.view(), rows.iter().copied());
     if let Some(last) = planned.last().filter(|_| !api_ids.is_empty()) {
         dry_run.play(&last.rows)?;
-        let mut planner = Planner::new(dry_run.view(), tools, ids, stamp);
+        let view = OwnerView::new(dry_run.view());
+        let mut planner = Planner::for_owner(&view, tools, ids, stamp);
         let deployed = planner.auto_deploy(base, &rows, &api_ids)?;
         add_deployments(&mut planned, deployed);
     }
@@ -258,7 +277,13 @@ macro_rules! impl_plan_put {
 sluice_model::with_kinds!(impl_plan_put);
 
 impl<'a> Planner<'a> {
-    /// Returns a planner that reads `view`, at the time of `stamp`.
+    /// Returns a planner that reads one owner's `view`, at the time of `stamp`.
+    pub fn for_owner(view: &'a OwnerView<'a>, tools: &'a Tools, ids: &'a mut Ids, stamp: &Stamp) -> Self {
+        Self { view, tools, ids, now_ms: stamp.time_ms }
+    }
+
+    /// Returns a planner that reads any `view`, at the time of `stamp`.
+    #[deprecated(note = "use `Planner::for_owner`")]
     pub fn new(view: &'a StateView<'a>, tools: &'a Tools, ids: &'a mut Ids, stamp: &Stamp) -> Self {
         Self { view, tools, ids, now_ms: stamp.time_ms }
     }
@@ -351,6 +376,7 @@ impl<'a> Planner<'a> {
         let mut rows = match kind {
             Kind::Resource => self.below_resource(&key)?,
             Kind::LogGroup => self.log_event_deletion(&key)?,
+            Kind::Credential => self.credential_is_free(&key.concat()).map(|()| Vec::new())?,
             Kind::Model => self.model_is_free(&key).map(|()| Vec::new())?,
             Kind::RequestValidator => self.request_validator_is_free(&key).map(|()| Vec::new())?,
             Kind::Authorizer => self.authorizer_is_free(&key).map(|()| Vec::new())?,

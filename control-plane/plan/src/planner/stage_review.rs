@@ -8,7 +8,7 @@ use std::{
 };
 
 use sluice_compile::{COMPILE_PANICKED, CompiledApi, Entry, Staging, caught, check_access, functions_needed};
-use sluice_model::{CredentialKey, Diagnostic, Severity};
+use sluice_model::{CredentialKey, Diagnostic, Severity, check::usage_plan::callers::CallerRule};
 use sluice_proto::{
     model::{Deployment, Stage},
     raft::Table,
@@ -19,6 +19,7 @@ use super::{
     auto_deploy::{FAILED_STATUS, NO_ROUTES_STATUS, fallback::replaced_routes},
     callees::callees,
     canary_as_stage, newly_closed, unserved_settings,
+    usage::caller_coverage::{caller_rules, coverage_warning},
 };
 use crate::{StateView, cache::compiler::uncached_entries, document::read};
 
@@ -65,6 +66,7 @@ pub struct StageReview {
     /// Whether the stage has a deployment in which no method requires an API key.
     pub ignores_api_keys: bool,
     version: u64,
+    caller_rules: Vec<CallerRule>,
     /// The row version of each function that the stage refers to, or `None` if the function is missing.
     functions: BTreeMap<String, Option<u64>>,
 }
@@ -86,6 +88,7 @@ impl StageReviewCache {
             let cached = cache.1.get(&name).filter(|review| {
                 cache.0 == fingerprint
                     && review.version == stored.version
+                    && review.caller_rules == caller_rules(view, &name[0], &name[1])
                     && review.functions.iter().all(|(name, version)| function_version(view, name) == *version)
             });
             let review = cached.cloned().or_else(|| {
@@ -107,7 +110,7 @@ fn shared_fingerprint(view: &StateView) -> blake3::Hash {
             hasher.update(key.concat().as_bytes()).update(&stored.version.to_le_bytes());
         }
     }
-    let owners = view.unscoped().list::<&str>(Table::TeamObject, &[], None, usize::MAX - 1).items;
+    let owners = view.all_owners().list::<&str>(Table::TeamObject, &[], None, usize::MAX - 1).items;
     for (key, stored) in owners {
         hasher.update(key.concat().as_bytes()).update(&stored.bytes);
     }
@@ -120,7 +123,8 @@ fn function_version(view: &StateView, name: &str) -> Option<u64> {
 
 impl StageReview {
     fn new(view: &StateView, key: &CredentialKey, stage: &Stage, version: u64) -> Self {
-        let mut review = Self { version, ..Self::default() };
+        let caller_rules = caller_rules(view, &stage.api_id, &stage.stage_name);
+        let mut review = Self { version, caller_rules, ..Self::default() };
         let entries = uncached_entries(view, &stage.api_id, &stage.deployment_id);
         let mut problems = failed_deployments(stage, &entries);
         if !entries.is_empty() {
@@ -178,6 +182,7 @@ impl StageReview {
             ]
         });
         problems.retain(is_listed);
+        problems.extend(coverage_warning(view, stage, entries));
         problems.extend(shared_by_callers.into_iter().map(|key| key.warning));
         // An older release deployed these settings, and the stage serves requests without enforcing them.
         let unenforced = check_access(entries, &callees.account).into_iter().filter(is_listed);

@@ -8,6 +8,7 @@ use bytes::Bytes;
 use sluice_model::{
     check::alarm::cloudwatch::{API_NAME, unavailable_reason, watches_functions},
     log_group::{EXECUTION_GROUP_PREFIX, access_group, function_groups, row_key},
+    owner::Owner,
 };
 use sluice_proto::{
     model::{Alarm, Certificate, Credential, Function, Portal, Stage, Team, VpcLink, WebAcl},
@@ -42,6 +43,10 @@ impl MemberChange<'_> {
             self.check_sealed_values(secrets, object, documents)?;
         }
         Ok(())
+    }
+
+    fn owner(&self) -> Owner {
+        Owner::from_name(&self.team.name)
     }
 
     fn check_sealed_values(
@@ -99,7 +104,7 @@ impl MemberChange<'_> {
             }
             Table::Portal => {
                 let (old, new) = self.versions::<Portal>(row, bytes);
-                let is_own = self.after.ownership(Table::DomainName, &new.domain_name).team == self.team.name;
+                let is_own = self.after.for_owner(self.owner()).owns(Table::DomainName, &new.domain_name);
                 (!is_own && new.domain_name != old.domain_name).then_some("serve a portal on a shared domain")
             }
             Table::LogGroup => {
@@ -110,7 +115,8 @@ impl MemberChange<'_> {
             Table::WebAcl => {
                 let (old, new) = self.versions::<WebAcl>(row, bytes);
                 let others = web_acls_with_metric(self.before, metric_name(&new));
-                let is_taken = others.iter().any(|id| self.before.ownership(Table::WebAcl, id).team != self.team.name);
+                let own = self.before.for_owner(self.owner());
+                let is_taken = others.iter().any(|id| !own.owns(Table::WebAcl, id));
                 (is_taken && metric_name(&new) != metric_name(&old)).then_some("use a metric name that others use")
             }
             Table::Alarm => (!self.may_monitor(&self.versions::<Alarm>(row, bytes).1))
@@ -133,7 +139,8 @@ impl MemberChange<'_> {
 
     /// Returns whether another owner's function or stage logs to the group with this row key.
     fn has_foreign_writer(&self, group: &str) -> bool {
-        let is_foreign = |table: Table, id: &str| self.before.ownership(table, id).team != self.team.name;
+        let own = self.before.for_owner(self.owner());
+        let is_foreign = |table: Table, id: &str| !own.owns(table, id);
         let api =
             [EXECUTION_GROUP_PREFIX, "%2Faws%2Fapigateway%2F"].iter().find_map(|prefix| group.strip_prefix(*prefix));
         let api = api.and_then(|rest| rest.split("%2F").next()).filter(|id| read::api_exists(self.before, id));
@@ -150,7 +157,8 @@ impl MemberChange<'_> {
 
     /// An alarm's state reveals its metric. The evaluator resolves `ApiName` within the alarm's team.
     fn may_monitor(&self, alarm: &Alarm) -> bool {
-        let is_own = |object: &ObjectId| object.ownership(self.after).team == self.team.name;
+        let own = self.after.for_owner(self.owner());
+        let is_own = |object: &ObjectId| own.owns(object.table, &object.id);
         unavailable_reason(alarm).is_some()
             // Such an alarm gets only the metrics that are stamped with its team's ID.
             || watches_functions(alarm)

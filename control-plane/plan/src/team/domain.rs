@@ -1,7 +1,7 @@
 //! The host names that a team may claim, and domains that serve the APIs of several teams.
 
 use prost::Message as _;
-use sluice_model::{owner::Owner, team::may_use};
+use sluice_model::owner::Owner;
 use sluice_proto::{
     model::{DomainName, Team},
     raft::{RowChange, Table, row_change::Kind},
@@ -24,10 +24,11 @@ pub(super) fn check_host_name(view: &StateView, team: &Team, name: &str) -> Resu
         .allowed_domains
         .iter()
         .any(|allowed| *allowed == name || allowed.strip_prefix('*').is_some_and(|suffix| name.ends_with(suffix)));
+    let own = view.for_owner(Owner::from_name(&team.name));
     let is_allowed = if exact.exists(view) {
-        exact.ownership(view).team == team.name
+        own.owns(exact.table, &exact.id)
     } else if wildcard.exists(view) {
-        may_use(&wildcard.ownership(view), &team.name) || team.allowed_domains.contains(&name)
+        wildcard.exists(&own) || team.allowed_domains.contains(&name)
     } else {
         is_listed
     };
@@ -46,13 +47,14 @@ pub(super) fn merge(view: &StateView, team: &Team, change: &mut RowChange) -> Re
     let Some(row) = target(change).filter(|row| row.table() == Table::DomainName) else { return Ok(()) };
     let name = row.key.concat();
     let Some(stored) = read::by_id::<DomainName>(view, &name) else { return check_host_name(view, team, &name) };
-    let visible = read::by_id::<DomainName>(&view.for_team(Some(team.name.as_str())), &name).unwrap_or_default();
+    let own = view.for_owner(Owner::from_name(&team.name));
+    let visible = read::by_id::<DomainName>(&own, &name).unwrap_or_default();
     if is_deletion(change) && visible != stored {
         return Err(AdminError::new(Reason::Referenced, format!("domain {name} still serves APIs of other teams")));
     }
     let Some(Kind::Put(put)) = &mut change.kind else { return Ok(()) };
     let mut domain: DomainName = read::decode(Table::DomainName, &put.document).unwrap_or_default();
-    let is_owner = view.ownership(Table::DomainName, &name).team == team.name;
+    let is_owner = own.owns(Table::DomainName, &name);
     if !is_owner && (DomainName { mappings: visible.mappings.clone(), ..domain.clone() }) != visible {
         return Err(denied(format!(
             "domain {name} is shared with team {}, which may change only its own mappings",
@@ -73,7 +75,7 @@ pub(super) fn merge(view: &StateView, team: &Team, change: &mut RowChange) -> Re
     put.document = domain.encode_to_vec().into();
     let mut refs = view.refs_from(Table::DomainName, &row.key);
     refs.retain(|to| match to.table() {
-        Table::RestApi | Table::Stage => view.owner_of(to.table(), &to.key).as_ref() != Some(&team.name),
+        Table::RestApi | Table::Stage => to.key.first().is_none_or(|api_id| !own.owns(Table::RestApi, api_id)),
         _ => !is_owner,
     });
     put.refs.extend(refs);

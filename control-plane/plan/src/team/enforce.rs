@@ -4,9 +4,9 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use sluice_model::{
     catalog::describe,
-    level::FOURTH,
     owner::Owner,
-    team::{is_visible_to, kind_name, owning_object},
+    staging::has_implied_owner,
+    team::{is_visible_to, kind_name},
 };
 use sluice_proto::{
     model::{Ownership, Team},
@@ -22,7 +22,9 @@ use super::{
     reservation,
     rows::{
         ObjectId, PlannedOwners, denied, is_deletion, ownership_row, part_documents, put_of, put_ownership, target,
+        with_team_name,
     },
+    selection,
 };
 use crate::{
     StateView,
@@ -47,6 +49,8 @@ pub enum Author<'a> {
     Member(&'a str),
     /// A stack of the platform. Like the platform's files, it selects objects by name.
     PlatformStack,
+    /// A developer at a portal, whose subscription belongs to the owner of the portal and whose keys to the owner of the plan.
+    Developer,
 }
 
 /// Checks planned `rows` against the unscoped `view`, and adds the rows that record ownership.
@@ -68,19 +72,22 @@ pub fn enforce(
     check_team_changes(view, author, rows)?;
     let team = match author {
         Author::Member(team) | Author::OnBehalfOf(team) => Some(team),
-        _ if view.list::<&str>(Table::Team, &[], None, 1).items.is_empty() => return Ok(()),
+        _ if !view.has_teams() => return Ok(()),
         _ => None,
     };
     let settings = team.map(|team| check_member_writes(view, team, stamp, rows)).transpose()?;
-    if matches!(author, Author::PlatformStack) {
-        rows.iter().try_for_each(|change| check_stack_write(view, change))?;
-    }
     add_ownership(view, team, rows);
     reservation::reserve_deleted(view, stamp.time_ms, rows);
     let draft = team.map(|team| dry_run(view, team, stamp, uploads, rows)).transpose()?;
     let after = draft.as_ref().map(View);
     let after = after.as_ref().map(|after| after as &StateView);
     let (owners, written) = (PlannedOwners::new(view, rows), written_documents(view, after, rows));
+    match author {
+        Author::Admin | Author::ClusterWide => selection::check_operator_writes(view, &owners, rows)?,
+        Author::PlatformStack => rows.iter().try_for_each(|change| selection::check_stack_write(view, change))?,
+        Author::Developer => check_developer_limits(view, &owners, stamp, rows)?,
+        Author::Member(_) | Author::OnBehalfOf(_) => {}
+    }
     let references = ReferenceCheck { view, owners: &owners, team };
     references.check_rows(rows)?;
     domain::check_overlaps(view, &owners, rows)?;
@@ -157,49 +164,35 @@ fn written_documents(before: &StateView, after: Option<&StateView>, rows: &[RowC
     written
 }
 
-/// Marks the assigned and older objects that a member renames, so that the platform's files do not select them by the new name.
+/// Marks the assigned and older objects that a member renames, so that the platform does not select them by the new name.
 fn renamed_objects(before: &StateView, after: &StateView, written: &WrittenDocuments) -> Vec<RowChange> {
-    let marked = written.keys().filter(|_| before.level() >= FOURTH).filter_map(|object| {
-        let ownership = Some(object.ownership(after)).filter(|ownership| !ownership.named_by_team)?;
+    let marked = written.keys().filter_map(|object| {
+        let stored = object.ownership(after);
+        let ownership = Some(with_team_name(before, stored.clone())).filter(|marked| *marked != stored)?;
         let name = |view: &StateView| view.get(object.table, &[&object.id]).map(|stored| stored.name);
         (name(before)? != name(after)?).then_some(())?;
         let row = ownership_row(object.table, &object.id);
         let version = after.get(row.table(), &row.key).map(|stored| stored.version).filter(|one| *one != PENDING);
-        Some(put_ownership(object.table, &object.id, &Ownership { named_by_team: true, ..ownership }, version))
+        Some(put_ownership(object.table, &object.id, &ownership, version))
     });
     marked.collect()
 }
 
-/// Keeps the platform's stack away from an object that only has the name that its template or its records use.
-fn check_stack_write(view: &StateView, change: &RowChange) -> Result<(), AdminError> {
-    // A new access key would get the owner of its user.
-    let user =
-        put_of(change).filter(|(row, _)| row.table() == Table::IamAccessKey).and_then(|(_, put)| put.refs.first());
-    let Some(object) = user.or(target(change).as_ref()).and_then(ObjectId::from_row) else { return Ok(()) };
-    let ownership = object.ownership(view);
-    // Those who share a domain add their mappings to it.
-    if !ownership.named_by_team || (object.table == Table::DomainName && Owner::Platform.may_use(&ownership)) {
-        return Ok(());
+/// Applies the limits of each team for which a developer's change creates a row. Revoking and rotating stay possible at a limit.
+fn check_developer_limits(
+    view: &StateView,
+    owners: &PlannedOwners<'_>,
+    stamp: &Stamp,
+    rows: &[RowChange],
+) -> Result<(), AdminError> {
+    let created = rows.iter().filter_map(put_of).filter(|(row, _)| !read::exists(view, row.table(), &row.key));
+    let objects = created.filter_map(|(row, _)| ObjectId::from_row(row));
+    let growing: BTreeSet<Owner> = objects.map(|object| owners.owner(&object)).collect();
+    for team in growing.iter().filter_map(|owner| view.team_settings(owner.team()?)) {
+        let after = View(dry_run(view, &team.name, stamp, &Uploads::default(), rows)?);
+        quota::check(view, &after, &team, stamp.time_ms, rows)?;
     }
-    Err(AdminError::not_found(format!(
-        "{object} belongs to team {}, so the platform's stack cannot change it",
-        ownership.team
-    )))
-}
-
-/// Keeps a caller without a team from replacing a team's object where it meant to create its own.
-///
-/// # Errors
-/// `Conflict` if a team has chosen the name of the row's object, and no admin has shared that object with the platform.
-pub fn check_upsert(view: &StateView, table: Table, key: &[String]) -> Result<(), AdminError> {
-    let Some((table, id)) = owning_object(table, key).filter(|_| view.team().is_none()) else { return Ok(()) };
-    let (object, ownership) = (ObjectId::new(table, id), view.ownership(table, id));
-    if !ownership.named_by_team || Owner::Platform.may_use(&ownership) {
-        return Ok(());
-    }
-    let (team, argument) = (&ownership.team, object.argument());
-    let hint = format!("use another name, or run `sluice team share none {argument}` to change that team's object");
-    Err(AdminError::new(Reason::Conflict, format!("{object} already exists in team {team}; {hint}")))
+    Ok(())
 }
 
 /// Only admins change teams, and a team with members cannot be deleted: a later team of that name would inherit them.
@@ -231,12 +224,15 @@ fn check_team_changes(view: &StateView, author: Author<'_>, rows: &mut Vec<RowCh
 }
 
 pub(super) fn first_member(view: &StateView, team: &str) -> Option<String> {
-    if let Some(operator) = view.operators().into_iter().find(|operator| operator.team == team) {
+    let is_member = |name: &str, stamp: &str| name == team && view.stamped_owner(name, stamp) == view.team_id(team);
+    if let Some(operator) = view.operators().into_iter().find(|operator| is_member(&operator.team, &operator.team_id)) {
         return Some(format!("the operator {}", operator.name));
     }
     let grants = view.list::<&str>(Table::ManagementGrant, &[], None, usize::MAX - 1).items.into_iter();
     let mut grants = grants.filter_map(|(_, row)| read::decode::<ManagementGrant>(Table::ManagementGrant, &row.bytes));
-    grants.find(|grant| grant.team == team).map(|grant| format!("the grant of access key {}", grant.access_key_id))
+    grants
+        .find(|grant| is_member(&grant.team, &grant.team_id))
+        .map(|grant| format!("the grant of access key {}", grant.access_key_id))
 }
 
 fn check_write(view: &StateView, team: &str, change: &RowChange) -> Result<(), AdminError> {
@@ -266,16 +262,16 @@ fn check_write(view: &StateView, team: &str, change: &RowChange) -> Result<(), A
 /// Returns whether a table's rows only accompany other changes, or come from a service that checks the team itself.
 fn is_written_by_server(table: Table) -> bool {
     matches!(table, Table::Owned | Table::LogDeletion | Table::StackRecord | Table::StackObject | Table::CodeChunk)
-        || matches!(table, Table::StagingBucket | Table::StagedObject | Table::StagingParameter)
 }
 
 /// Gives new objects to the author's team. An object that the change deletes and creates again retains its teams.
 fn add_ownership(view: &StateView, team: Option<&str>, rows: &mut Vec<RowChange>) {
-    let named_by_team = team.is_some() && view.level() >= FOURTH;
+    let is_named_by_team = team.is_some();
     let inherited = if team.is_none() { inherited_teams(view, rows) } else { BTreeMap::new() };
     let (mut owners, mut deleted) = (BTreeMap::new(), BTreeSet::new());
     for change in rows.iter_mut() {
-        let row = target(change).filter(|row| kind_name(row.table()).is_some());
+        let is_implied = put_of(change).is_some_and(|(row, put)| has_implied_owner(row.table(), &put.name));
+        let row = target(change).filter(|row| kind_name(row.table()).is_some() && !is_implied);
         let Some(object) = row.as_ref().and_then(ObjectId::from_row) else { continue };
         let team = team.or(inherited.get(&object).map(String::as_str));
         if is_deletion(change) {
@@ -291,7 +287,8 @@ fn add_ownership(view: &StateView, team: Option<&str>, rows: &mut Vec<RowChange>
                 Some(Kind::ReplaceParts(replace)) => replace.expected_version = Some(0),
                 _ => {}
             }
-            owners.insert(object, Ownership { team: team.to_owned(), named_by_team, ..Ownership::default() });
+            let ownership = Ownership { team: team.to_owned(), ..Ownership::default() };
+            owners.insert(object, if is_named_by_team { with_team_name(view, ownership) } else { ownership });
         }
     }
     owners.retain(|_, ownership| *ownership != Ownership::default());
@@ -300,20 +297,19 @@ fn add_ownership(view: &StateView, team: Option<&str>, rows: &mut Vec<RowChange>
 
 /// Returns the team of each written access key's user, of each plan that an API key joins, and of each domain that gets a trust store.
 fn inherited_teams(view: &StateView, rows: &[RowChange]) -> BTreeMap<ObjectId, String> {
+    let team_of = |table: Table, id: &str| view.owner(table, id).team().map(str::to_owned);
     let team_of_user = |user: &RowRef| {
         let record = ownership_row(Table::IamUser, user.key.first()?);
         let claim = rows.iter().filter_map(put_of).find(|(row, _)| **row == record);
         let claimed = claim.and_then(|(_, put)| read::decode::<Ownership>(Table::TeamObject, &put.document));
-        claimed.map(|ownership| ownership.team).or_else(|| view.owner_of(Table::IamUser, &user.key))
+        claimed.map(|ownership| ownership.team).or_else(|| team_of(Table::IamUser, user.key.first()?))
     };
     let teams = rows.iter().filter_map(put_of).filter_map(|(row, put)| match (row.table(), row.key.as_slice()) {
-        (Table::PlanKey, [plan, key]) => {
-            Some((ObjectId::new(Table::ApiKey, key), view.owner_of(Table::Plan, &[plan])?))
-        }
+        (Table::PlanKey, [plan, key]) => Some((ObjectId::new(Table::ApiKey, key), team_of(Table::Plan, plan)?)),
         (Table::IamAccessKey, [id]) => Some((ObjectId::new(Table::IamAccessKey, id), team_of_user(put.refs.first()?)?)),
         (Table::DomainName, [name]) => {
             let store = put.refs.iter().find(|to| to.table() == Table::TrustStore)?;
-            Some((ObjectId::from_row(store)?, view.owner_of(Table::DomainName, &[name])?))
+            Some((ObjectId::from_row(store)?, team_of(Table::DomainName, name)?))
         }
         _ => None,
     });

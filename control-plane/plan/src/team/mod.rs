@@ -1,20 +1,22 @@
 //! The ownership of objects by teams and the platform.
 //!
-//! A member's change is planned on the team's view, where other owners' objects do not exist. Whoever makes a change, its references are
-//! resolved in the view of the object that holds them. [`enforce`] then checks the planned rows against the whole state, so its rules apply
-//! to every transport and input format.
+//! Every change is planned on the view of one owner, where no name finds another owner's object. [`enforce`] then checks the planned rows
+//! against the whole state, so its rules apply to every transport and input format.
 
+mod arrival;
 mod callers;
 mod documents;
 mod domain;
 mod enforce;
 mod function_name;
 mod grants;
+mod indirect;
 mod quota;
 mod references;
 mod reservation;
 mod rows;
 mod sealed;
+mod selection;
 #[cfg(test)]
 mod tests;
 mod transfer;
@@ -22,12 +24,14 @@ mod upgrade;
 mod uses;
 
 pub use callers::{caller_warnings, unreviewed_callers};
-pub use enforce::{Author, check_upsert, enforce};
+pub use enforce::{Author, enforce};
 pub(crate) use function_name::check_function_name;
 pub use grants::grant_fits;
 pub use reservation::RestoredIds;
 pub use rows::{ObjectId, claim, claim_named, claim_upload};
 pub(crate) use sealed::SealedValueCheck;
-pub use transfer::Transfer;
-pub use upgrade::{unreviewed_shares, upgrade};
+pub(crate) use selection::{check_definition, explain_missing};
+pub use selection::{check_edit, check_upsert};
+pub use transfer::{StackLinks, Transfer};
+pub use upgrade::{record_ownership, stamp_grants, unreviewed_shares, upgrade};
 pub use uses::document_roles;

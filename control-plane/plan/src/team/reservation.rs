@@ -46,7 +46,8 @@ fn reservation(object: &ObjectId, document: &[u8]) -> Option<(Vec<String>, u64)>
 
 /// Returns the change that reserves an object's ID for its present owner.
 fn reserve(view: &StateView, object: &ObjectId, (key, days): (Vec<String>, u64), now_ms: u64) -> RowChange {
-    let team = view.owner_of(object.table, &[&object.id]).map(|team| view.team_id(&team).to_string());
+    let holder = view.for_holder(object.table, &object.id);
+    let team = holder.team().map(|team| view.team_id(team).to_string());
     let reserved = TeamReservation { team: team.unwrap_or_default(), expires_ms: now_ms + days * DAY_MS };
     let (row, document) = (Some(row(Table::TeamReservation, key)), reserved.encode_to_vec().into());
     put_row(PutRow { row, document, ..PutRow::default() })

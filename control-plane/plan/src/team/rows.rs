@@ -10,7 +10,7 @@ use prost::Message as _;
 use sluice_model::{
     Digest,
     catalog::describe,
-    level::FOURTH,
+    level::{FIFTH, FOURTH},
     owner::Owner,
     team::{kind_name, ownership_table, owning_object, table_of_kind},
 };
@@ -36,8 +36,14 @@ pub fn claim(table: Table, id: &str, team: &str) -> RowChange {
 
 /// Like [`claim`], for an object whose name the team has chosen.
 pub fn claim_named(view: &StateView, table: Table, id: &str, team: &str) -> RowChange {
-    let ownership = Ownership { team: team.to_owned(), named_by_team: view.level() >= FOURTH, ..Ownership::default() };
-    put_ownership(table, id, &ownership, Some(0))
+    let ownership = Ownership { team: team.to_owned(), ..Ownership::default() };
+    put_ownership(table, id, &with_team_name(view, ownership), Some(0))
+}
+
+/// Records that the team has chosen an object's name, as far as the cluster's feature level can.
+pub(super) fn with_team_name(view: &StateView, ownership: Ownership) -> Ownership {
+    let level = view.level();
+    Ownership { named_by_team: level >= FOURTH, protected_name: level >= FIFTH, ..ownership }
 }
 
 /// Returns the change that records that `team` has uploaded the code archive with this row key.

@@ -65,7 +65,8 @@ impl<'a> SealedValueCheck<'a> {
         }
         let stored = self.stored.get_or_init(|| {
             // This view lacks the earlier operations of the same change, which could otherwise introduce any value.
-            let documents = stored_documents(&self.view.for_team(Some(team)), &self.object);
+            let documents =
+                stored_documents(&self.view.for_owner(sluice_model::owner::Owner::from_name(team)), &self.object);
             documents.iter().flat_map(|(row, bytes)| sealed_values(row.table(), bytes)).collect()
         });
         // A comparison with the team's own values would confirm a guess.

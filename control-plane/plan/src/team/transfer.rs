@@ -7,6 +7,7 @@ use sluice_model::{
     level::FOURTH,
     limits::DIAGNOSTICS_MAX,
     owner::{Owner, PLATFORM},
+    staging::{has_implied_owner, legacy_origin},
     team::{kinds, may_use, needs_level_4},
 };
 use sluice_proto::{
@@ -16,9 +17,11 @@ use sluice_proto::{
 };
 
 use super::{
+    arrival::Arrival,
     callers,
     documents::has_node_identity,
     grants,
+    indirect::indirect_uses,
     references::is_permitted,
     rows::{ObjectId, ownership_row, put_ownership, stored_documents},
     upgrade::is_implicitly_shared,
@@ -34,6 +37,18 @@ use crate::{
 
 /// Pairs of an object and an object that it uses.
 pub(super) type Uses = BTreeSet<(ObjectId, ObjectId)>;
+
+/// How stacks depend on other objects, which only their encrypted records reveal. Each pair starts with the stack.
+#[derive(Debug, Default)]
+#[non_exhaustive]
+pub struct StackLinks {
+    /// The providers, parameters and stacks that a stack reads or calls. A share suffices for these.
+    pub uses: BTreeSet<(ObjectId, ObjectId)>,
+    /// The objects that a stack changes: its resources, and those to which it adds a part.
+    pub edits: BTreeSet<(ObjectId, ObjectId)>,
+    /// The objects that always move with a stack: its resources, its nested stacks and its parent.
+    pub companions: BTreeSet<(ObjectId, ObjectId)>,
+}
 
 /// A planned change of ownership.
 #[derive(Debug, Default)]
@@ -54,14 +69,31 @@ impl Transfer {
     /// The team does not exist or would exceed its limit, or an object would lose access to another.
     pub fn assign(
         view: &StateView,
-        mut objects: Vec<ObjectId>,
+        objects: Vec<ObjectId>,
         request: &AssignObjectsRequest,
     ) -> Result<Self, AdminError> {
+        Self::assign_with_stacks(view, objects, request, &StackLinks::default())
+    }
+
+    /// Like [`Transfer::assign`], and also protects what stacks depend on.
+    ///
+    /// # Errors
+    /// As for [`Transfer::assign`].
+    pub fn assign_with_stacks(
+        view: &StateView,
+        mut objects: Vec<ObjectId>,
+        request: &AssignObjectsRequest,
+        stacks: &StackLinks,
+    ) -> Result<Self, AdminError> {
         let team = if request.team.is_empty() { Team::default() } else { existing_team(view, &request.team)? };
-        let (mut transfer, mut uses, mut key_uses) = (Self::default(), all_uses(view), Uses::new());
+        let mut transfer = Self::default();
+        let mut uses = protected_uses(view, stacks);
+        let mut key_uses = Uses::new();
+        let mut moved = BTreeMap::new();
+        let followers = stack_followers(view, stacks, request);
         while let Some(object) = objects.pop() {
             let mut ownership = object.ownership(view);
-            if ownership.team == team.name || transfer.objects.contains_key(&object) {
+            if ownership.team == team.name || transfer.objects.contains_key(&object) || is_bootstrap(view, &object) {
                 continue;
             }
             let mut companions = Vec::new();
@@ -74,24 +106,34 @@ impl Transfer {
             } else {
                 companions = related(view, &uses, &object, request);
             }
+            companions.extend(followers.get(&object).into_iter().flatten().copied().cloned());
+            moved.insert(object.clone(), Owner::from_name(&ownership.team));
             objects.extend(companions.into_iter().filter(|other| other.ownership(view).team == ownership.team));
             ownership.team.clone_from(&team.name);
             ownership.named_by_team = false;
+            ownership.protected_name = false;
             remove_share(&mut ownership, Owner::from_name(&team.name).name());
             transfer.objects.insert(object, ownership);
         }
-        let added = transfer.objects.keys().filter(|object| object.table != Table::Stack).count() as u64;
+        let added =
+            transfer.objects.keys().filter(|object| object.table != Table::Stack && !is_legacy(view, object)).count()
+                as u64;
         let count = view.team_object_count(&team.name) + added;
         if let Some(limit) = team.max_objects.filter(|limit| added > 0 && count > u64::from(*limit)) {
             let message = format!("team {} would own {count} objects, but its limit is {limit}", team.name);
             return Err(AdminError::new(Reason::Capacity, message));
         }
         grants::check_move(view, &transfer.objects)?;
+        let arrival = Arrival { view, owner: Owner::from_name(&team.name), moved: &moved };
+        arrival.check_caller_plans()?;
+        transfer.warnings.extend(unknown_calls_warning(view, moved.keys(), moved.values()));
         transfer.warnings.extend(transfer.default_credential_warning(view, &team));
         uses.append(&mut key_uses);
         uses.retain(|(user, used)| !transfer.preserve(view, user, used));
         transfer.rebound = callers::follow_move(view, &mut transfer);
-        transfer.checked(view, &uses, request.force)
+        let mut problems = transfer.cuts(view, &uses, stacks);
+        problems.extend(arrival.problems());
+        transfer.checked(view, problems, request.force)
     }
 
     /// Plans to change the owners that share `objects`. Sharing an object again confirms a share that the upgrade added.
@@ -99,7 +141,7 @@ impl Transfer {
     /// # Errors
     /// A team does not exist, the share needs a higher feature level, or a removed owner still uses an object.
     pub fn share(view: &StateView, objects: Vec<ObjectId>, request: &ShareObjectsRequest) -> Result<Self, AdminError> {
-        Self::share_with_imports(view, objects, request, Vec::new())
+        Self::share_with_stacks(view, objects, request, &StackLinks::default())
     }
 
     /// Like [`Transfer::share`], and also protects `imports`: pairs of a stack and a stack whose export it imports.
@@ -111,6 +153,24 @@ impl Transfer {
         objects: Vec<ObjectId>,
         request: &ShareObjectsRequest,
         imports: Vec<(ObjectId, ObjectId)>,
+    ) -> Result<Self, AdminError> {
+        Self::share_with_stacks(
+            view,
+            objects,
+            request,
+            &StackLinks { uses: Uses::from_iter(imports), ..StackLinks::default() },
+        )
+    }
+
+    /// Like [`Transfer::share`], and also protects what stacks depend on.
+    ///
+    /// # Errors
+    /// As for [`Transfer::share`].
+    pub fn share_with_stacks(
+        view: &StateView,
+        objects: Vec<ObjectId>,
+        request: &ShareObjectsRequest,
+        stacks: &StackLinks,
     ) -> Result<Self, AdminError> {
         for name in request.add_teams.iter().chain(&request.remove_teams).filter(|name| *name != PLATFORM) {
             existing_team(view, name)?;
@@ -128,18 +188,21 @@ impl Transfer {
                 transfer.objects.insert(object, after);
             }
         }
-        let mut uses = if request.remove_teams.is_empty() { Uses::new() } else { all_uses(view) };
-        uses.extend(imports);
+        let mut uses = if request.remove_teams.is_empty() { Uses::new() } else { protected_uses(view, stacks) };
+        let removed: Vec<_> = request.remove_teams.iter().map(|name| Owner::from_name(name)).collect();
+        transfer.warnings.extend(unknown_calls_warning(view, transfer.objects.keys(), removed.iter()));
         for key in transfer.objects.keys().filter(|object| object.table == Table::ApiKey) {
             let plans = read::plans_of_key(view, &key.id).into_iter();
             uses.extend(plans.map(|plan| (ObjectId::new(Table::Plan, plan), key.clone())));
         }
-        transfer.checked(view, &uses, request.force)
+        let problems = transfer.cuts(view, &uses, stacks);
+        transfer.checked(view, problems, request.force)
     }
 
     /// Returns the rows to commit. API keys come first, so that a move that stops halfway can be repeated.
     pub fn rows(&self, view: &StateView) -> Vec<RowChange> {
         let mut objects: Vec<_> = self.objects.iter().chain(&self.rebound).collect();
+        objects.retain(|(object, _)| !is_legacy(view, object));
         objects.sort_by_key(|(object, _)| object.table != Table::ApiKey);
         let rows = objects.into_iter().map(|(object, ownership)| {
             let row = ownership_row(object.table, &object.id);
@@ -154,25 +217,34 @@ impl Transfer {
     }
 
     fn default_credential_warning(&self, view: &StateView, team: &Team) -> Option<Diagnostic> {
-        read::default_credential(view).filter(|_| !team.name.is_empty() && !team.allow_default_credential())?;
+        read::default_credential_for(view, &Owner::from_name(&team.name))
+            .filter(|_| !team.name.is_empty() && !team.allow_default_credential())?;
         self.objects.keys().find(|object| matches!(object.table, Table::RestApi | Table::Function))?;
         let message = format!("team {} may not use the default credential, so calls that rely on it fail", team.name);
         Some(as_warning(fault("default-credential-denied", "team", message, "grant it with `sluice team set`")))
     }
 
-    /// Reports the uses that the change breaks, and node identities that it hands out. With `force`, they are warnings.
-    fn checked(mut self, view: &StateView, uses: &Uses, force: bool) -> Result<Self, AdminError> {
-        let mut problems = Vec::new();
-        for (user, used) in uses {
-            if self.breaks(view, user, used) {
-                let is_move = [user, used].iter().any(|one| self.ownership(view, one).team != one.ownership(view).team);
-                let hint = match is_move {
-                    true => "move both objects (--with-related), share the one that is used, or pass --force",
-                    false => "remove that use first, or pass --force",
-                };
-                problems.push(fault("team-boundary", "", format!("{user} would lose access to {used}"), hint));
-            }
-        }
+    /// Reports the uses and the stacks' edits that the change breaks.
+    fn cuts(&self, view: &StateView, uses: &Uses, stacks: &StackLinks) -> Vec<Diagnostic> {
+        let uses = uses.iter().filter(|(user, used)| self.breaks(view, user, used));
+        let edits = stacks.edits.iter().filter(|(stack, edited)| {
+            let is_affected = self.objects.contains_key(stack) || self.objects.contains_key(edited);
+            is_affected && Self::default().allows_edit(view, stack, edited) && !self.allows_edit(view, stack, edited)
+        });
+        let problems = uses.chain(edits).take(DIAGNOSTICS_MAX).map(|(user, used)| {
+            let is_move = [user, used].iter().any(|one| self.ownership(view, one).team != one.ownership(view).team);
+            let hint = match (is_move, self.allows(view, user, used)) {
+                (true, false) => "move both objects (--with-related), share the one that is used, or pass --force",
+                (true, true) => "a share is not enough for this use; move both objects, or pass --force",
+                (false, _) => "remove that use first, or pass --force",
+            };
+            fault("team-boundary", "", format!("{user} would lose access to {}", label(view, used)), hint)
+        });
+        problems.collect()
+    }
+
+    /// Rejects the change if it has `problems`, or hands out node identities. With `force`, they are warnings.
+    fn checked(mut self, view: &StateView, mut problems: Vec<Diagnostic>, force: bool) -> Result<Self, AdminError> {
         for (object, after) in self.objects.iter().filter(|(object, _)| object.table == Table::Credential) {
             let before = object.ownership(view);
             let mut teams = after.shared_with.iter().chain([&after.team]);
@@ -201,22 +273,53 @@ impl Transfer {
         is_permitted((user.table, &self.ownership(view, user)), (used.table, &self.ownership(view, used)))
     }
 
-    /// Returns whether this change ends a use that works.
-    fn breaks(&self, view: &StateView, user: &ObjectId, used: &ObjectId) -> bool {
-        (self.objects.contains_key(user) || self.objects.contains_key(used))
-            && !self.allows(view, user, used)
-            && (Self::default().allows(view, user, used) || is_implicitly_shared(view, user, used))
+    /// Returns whether a stack may change `edited` after this change.
+    fn allows_edit(&self, view: &StateView, stack: &ObjectId, edited: &ObjectId) -> bool {
+        let owner = Owner::from_name(&self.ownership(view, stack).team);
+        let ownership = self.ownership(view, edited);
+        let is_assigned = owner == Owner::Platform && !ownership.named_by_team;
+        let is_shared_domain = edited.table == Table::DomainName && owner.may_use(&ownership);
+        owner.owns(&ownership) || is_assigned || is_shared_domain
     }
 
-    /// Shares `used` if the move separates it from an object that commonly spans owners: the platform's plan, domain, portal or alarm, or the
-    /// caller of a function that has a policy. Returns whether it did.
+    /// Returns whether, after this change, a use crosses owners in a way that a share alone does not permit.
+    fn needs_more_than_share(&self, view: &StateView, user: &ObjectId, used: &ObjectId) -> bool {
+        let holder = Owner::from_name(&self.ownership(view, user).team);
+        if holder.owns(&self.ownership(view, used)) {
+            return false;
+        }
+        match (user.table, used.table) {
+            (_, Table::IamRole) => true,
+            (Table::RestApi | Table::Function, Table::Function) => {
+                holder != Owner::Platform && !is_function_with_policy(view, used)
+            }
+            _ => false,
+        }
+    }
+
+    /// Returns whether this change ends a use that works.
+    fn breaks(&self, view: &StateView, user: &ObjectId, used: &ObjectId) -> bool {
+        if !self.objects.contains_key(user) && !self.objects.contains_key(used) {
+            return false;
+        }
+        let before = Self::default();
+        let is_blocked = !self.allows(view, user, used)
+            || (self.needs_more_than_share(view, user, used) && !before.needs_more_than_share(view, user, used));
+        is_blocked && (before.allows(view, user, used) || is_implicitly_shared(view, user, used))
+    }
+
+    /// Shares `used` if the move separates it from an object that commonly spans owners: the platform's plan, domain, portal or alarm, or an
+    /// API that calls a function that has a policy. Returns whether it did.
     fn preserve(&mut self, view: &StateView, user: &ObjectId, used: &ObjectId) -> bool {
         if !self.breaks(view, user, used) {
             return false;
         }
         let holder = Owner::from_name(&self.ownership(view, user).team);
         let spans_teams = matches!(user.table, Table::Plan | Table::DomainName | Table::Portal | Table::Alarm);
-        let is_preserved = (spans_teams && holder == Owner::Platform) || is_function_with_policy(view, used);
+        // A policy that was written for an API rarely admits a function's role, and says nothing about a stack's secrets.
+        let has_permission =
+            !matches!(user.table, Table::Function | Table::Stack) && is_function_with_policy(view, used);
+        let is_preserved = (spans_teams && holder == Owner::Platform) || has_permission;
         // Below this level, the upgrade adds the share later.
         if is_preserved && view.level() >= FOURTH {
             let mut ownership = self.ownership(view, used);
@@ -250,15 +353,85 @@ fn related(view: &StateView, uses: &Uses, object: &ObjectId, request: &AssignObj
     let others = followed.filter_map(|(user, used)| {
         if user == object { Some(used) } else { (used == object && user.table != Table::DomainName).then_some(user) }
     });
-    let mut others: Vec<ObjectId> =
-        others.filter(|other| other.ownership(view).shared_with.is_empty()).cloned().collect();
+    let mut others: Vec<ObjectId> = others.filter(|other| can_follow(view, other)).cloned().collect();
     if object.table == Table::Plan {
         others.extend(read::keys_of_plan(view, &object.id).map(|id| ObjectId::new(Table::ApiKey, id)));
     }
     others
 }
 
-/// Returns all uses between existing objects, except those of API keys.
+/// Returns whether an object is a bucket or parameter from before level 5, which follows its stack without a record of its own.
+fn is_legacy(view: &StateView, object: &ObjectId) -> bool {
+    view.get(object.table, &[&object.id]).is_some_and(|stored| legacy_origin(object.table, &stored.name).is_some())
+}
+
+/// Returns whether an object is a bucket or parameter that all teams use, which never moves.
+fn is_bootstrap(view: &StateView, object: &ObjectId) -> bool {
+    let stored = view.get(object.table, &[&object.id]);
+    stored.is_some_and(|stored| has_implied_owner(object.table, &stored.name)) && !is_legacy(view, object)
+}
+
+/// Returns whether `--with-related` may move an object.
+fn can_follow(view: &StateView, object: &ObjectId) -> bool {
+    let stored = view.get(object.table, &[&object.id]);
+    let has_own_owner = stored.is_some_and(|stored| !has_implied_owner(object.table, &stored.name));
+    has_own_owner && object.ownership(view).shared_with.is_empty()
+}
+
+/// Returns, for each object, those that move with it because of a stack, if they have the same owner.
+fn stack_followers<'a>(
+    view: &StateView,
+    stacks: &'a StackLinks,
+    request: &AssignObjectsRequest,
+) -> BTreeMap<&'a ObjectId, Vec<&'a ObjectId>> {
+    let mut followers: BTreeMap<_, Vec<_>> = BTreeMap::new();
+    for (stack, companion) in &stacks.companions {
+        followers.entry(stack).or_default().push(companion);
+    }
+    for (stack, edited) in stacks.edits.iter().filter(|_| request.with_related) {
+        if edited.table != Table::DomainName && can_follow(view, edited) {
+            followers.entry(stack).or_default().push(edited);
+        }
+        // The platform's stack can stay, because it may still change an assigned object.
+        if !stack.ownership(view).team.is_empty() && can_follow(view, stack) {
+            followers.entry(edited).or_default().push(stack);
+        }
+    }
+    followers
+}
+
+/// Warns if functions or parameters leave owners that run code.
+fn unknown_calls_warning<'a>(
+    view: &StateView,
+    mut objects: impl Iterator<Item = &'a ObjectId>,
+    former_users: impl Iterator<Item = &'a Owner>,
+) -> Option<Diagnostic> {
+    objects.find(|object| matches!(object.table, Table::Function | Table::StagingParameter))?;
+    let runs_code = |owner: &&Owner| {
+        read::all::<Function>(&view.for_owner((*owner).clone())).iter().any(|function| function.code.is_some())
+    };
+    former_users.collect::<BTreeSet<_>>().into_iter().find(runs_code)?;
+    let message = "only the functions and parameters that policies name by their exact ARNs were checked; a function's code may \
+        make other calls, which no longer reach an object of another owner";
+    Some(as_warning(fault("unchecked-calls", "", message, "check what the functions invoke and read")))
+}
+
+/// Names an object in a message. A parameter's ID is only a digest.
+fn label(view: &StateView, object: &ObjectId) -> String {
+    let parameter = view.get(object.table, &[&object.id]).filter(|_| object.table == Table::StagingParameter);
+    let named = parameter.filter(|stored| !has_implied_owner(object.table, &stored.name));
+    named.map_or_else(|| object.to_string(), |stored| format!("parameter {}", stored.name))
+}
+
+/// Returns the uses that a move or the end of a share must not cut, except those of API keys.
+fn protected_uses(view: &StateView, stacks: &StackLinks) -> Uses {
+    let mut uses = all_uses(view);
+    uses.extend(indirect_uses(view, &uses));
+    uses.extend(stacks.uses.iter().cloned());
+    uses
+}
+
+/// Returns all direct uses between existing objects, except those of API keys.
 pub(super) fn all_uses(view: &StateView) -> Uses {
     let mut uses = Uses::new();
     for (table, _) in kinds().filter(|(table, _)| !matches!(table, Table::ApiKey | Table::Stack)) {

@@ -1,6 +1,6 @@
-//! Brings the teams of an earlier release, or of its backup, to feature level 4.
+//! Brings the teams of an earlier release, or of its backup, to feature levels 4 and 5.
 //!
-//! Each reference across owners that works becomes a share. The teams get their IDs last, because from then on a reference needs a share.
+//! At level 4, each reference across owners that works becomes a share. The teams get their IDs last, because from then on a reference needs a share.
 
 use prost::Message as _;
 use sluice_model::{
@@ -9,18 +9,22 @@ use sluice_model::{
 };
 use sluice_proto::{
     model::Team,
-    raft::{PutRow, RowChange, Table},
+    raft::{ManagementGrant, PutRow, RowChange, Table, row_change::Kind},
 };
 
 use super::{
     callers,
-    rows::{ObjectId, UNREVIEWED},
+    rows::{ObjectId, UNREVIEWED, put_ownership},
     transfer::{Transfer, add_share, all_uses, is_function_with_policy, key_uses},
     uses::{is_resolved_at_use, rollback_uses},
 };
 use crate::{
     StateView,
-    document::{change::put_row, read, resource_kind::row_of},
+    document::{
+        change::put_row,
+        read,
+        resource_kind::{row, row_of},
+    },
 };
 
 /// Returns the rows that upgrade the teams without an ID. They may be committed in several batches, in order.
@@ -41,6 +45,35 @@ pub fn upgrade(view: &StateView, imports: impl FnOnce() -> Vec<(ObjectId, Object
         put_row(PutRow { row, document, name: team.name, expected_version: Some(version), ..PutRow::default() })
     }));
     rows
+}
+
+/// Returns the change that records the derived owner of a bucket or parameter from before level 5. The platform needs no record.
+pub fn record_ownership(view: &StateView, table: Table, id: &str) -> Option<RowChange> {
+    let ownership = Some(view.ownership(table, id)).filter(|ownership| !ownership.team.is_empty())?;
+    let mut change = put_ownership(table, id, &ownership, Some(0));
+    // The object of a deleted team stays without a usable owner until an admin assigns it.
+    if let Some(Kind::Put(put)) = &mut change.kind {
+        put.refs.retain(|team| read::exists(view, Table::Team, &team.key));
+    }
+    Some(change)
+}
+
+/// Returns the changes that stamp the management grants from before level 5 with the IDs of their teams.
+pub fn stamp_grants(view: &StateView) -> Vec<RowChange> {
+    let rows = view.list::<&str>(Table::ManagementGrant, &[], None, usize::MAX - 1).items.into_iter();
+    let stamped = rows.filter_map(|(key, stored)| {
+        let grant = read::decode::<ManagementGrant>(Table::ManagementGrant, &stored.bytes);
+        let mut grant = grant.filter(|grant| !grant.team.is_empty() && grant.team_id.is_empty())?;
+        grant.team_id = view.team_id(&grant.team).to_string();
+        Some(put_row(PutRow {
+            row: Some(row(Table::ManagementGrant, key)),
+            name: stored.name,
+            document: grant.encode_to_vec().into(),
+            expected_version: Some(stored.version),
+            ..PutRow::default()
+        }))
+    });
+    stamped.collect()
 }
 
 fn implicit_shares(view: &StateView, imports: Vec<(ObjectId, ObjectId)>) -> Transfer {

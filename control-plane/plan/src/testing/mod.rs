@@ -10,7 +10,7 @@ use sluice_proto::{
     model::{Diagnostic, Kind},
     raft::{Command, FoundCluster, RaiseLevel, RowChange, Stamp, command, outcome},
 };
-use sluice_state::{Draft, MemoryTables, View};
+use sluice_state::{Draft, MemoryTables, OwnerView, View};
 
 pub(crate) use self::operations::*;
 use crate::{
@@ -21,8 +21,8 @@ use crate::{
         resource_kind::{KindLayout, ResourceKind},
     },
     error::AdminError,
-    files::{Files, FilesPlan, Owner, SecretMode, plan_files},
-    planner::{FunctionHosts, Tools, plan},
+    files::{Files, FilesPlan, Owner, SecretMode, plan_files_for_owner},
+    planner::{FunctionHosts, Tools, plan_for_owner},
     team::{Author, enforce},
 };
 
@@ -86,7 +86,8 @@ impl TestCluster {
 
     /// Plans and commits operations as one change.
     pub(crate) fn try_change(&self, operations: Vec<Operation>) -> Result<ChangeReply, AdminError> {
-        let planned = plan(&self.view(), &self.tools, &mut self.ids(), &self.stamp(), &operations)?;
+        let planned =
+            plan_for_owner(&OwnerView::new(&self.view()), &self.tools, &mut self.ids(), &self.stamp(), &operations)?;
         self.commit_rows(planned.iter().flat_map(|one| one.rows.clone()).collect())?;
         let mut reply = ChangeReply { revision: Some(self.view().revision().into()), ..ChangeReply::default() };
         for one in planned {
@@ -114,7 +115,8 @@ impl TestCluster {
     /// Plans and commits the objects of configuration files.
     pub(crate) fn apply(&self, objects: Vec<Object>) -> Result<FilesPlan, AdminError> {
         let files = Files::new(objects, SecretMode::Compare);
-        let planned = plan_files(&self.view(), &self.tools, &mut self.ids(), &self.stamp(), &files)?;
+        let planned =
+            plan_files_for_owner(&OwnerView::new(&self.view()), &self.tools, &mut self.ids(), &self.stamp(), &files)?;
         upload_commands(planned.uploads.clone(), &self.stamp()).iter().for_each(|upload| self.commit(upload));
         self.commit_rows(planned.rows.clone())?;
         Ok(planned)
@@ -124,8 +126,14 @@ impl TestCluster {
     pub(crate) fn apply_as(&self, author: Author<'_>, label: &str, objects: Vec<Object>) -> Result<(), AdminError> {
         let (view, mut files) = (self.view(), Files::new(objects, SecretMode::Compare));
         files.owner = Owner::of(Some(label.to_owned()), true)?;
-        let team = if let Author::Member(team) = author { Some(team) } else { None };
-        let mut planned = plan_files(&view.for_team(team), &self.tools, &mut self.ids(), &self.stamp(), &files)?;
+        let owner = sluice_model::owner::Owner::from_name(if let Author::Member(team) = author { team } else { "" });
+        let mut planned = plan_files_for_owner(
+            &OwnerView::new(&view.for_owner(owner)),
+            &self.tools,
+            &mut self.ids(),
+            &self.stamp(),
+            &files,
+        )?;
         enforce(&view, Some(&*self.tools.secrets), author, &self.stamp(), &planned.uploads, &mut planned.rows)?;
         upload_commands(planned.uploads, &self.stamp()).iter().for_each(|upload| self.commit(upload));
         self.commit_rows(planned.rows)

@@ -1,9 +1,10 @@
 //! Plans changes to a team's settings.
 
 use sluice_model::{level::FOURTH, owner::OwnerId};
-use sluice_proto::model::Team;
+use sluice_proto::{model::Team, raft::Table};
 
 use crate::{
+    document::resource_kind::row,
     error::AdminError,
     planner::{OperationPlan, Planner, checked, planned},
 };
@@ -12,7 +13,9 @@ impl Planner<'_> {
     /// Creates or replaces a team. The caller cannot choose its ID.
     pub(crate) fn put_team(&mut self, mut team: Team, expected: Option<u64>) -> Result<OperationPlan, AdminError> {
         team.allowed_domains.iter_mut().for_each(|name| name.make_ascii_lowercase());
+        team.default_credential.take_if(|name| name.is_empty());
         let (stored, expected) = self.present(&team, expected)?;
+        let former_credential = stored.as_ref().and_then(|stored| stored.document.default_credential.clone());
         team.id = match stored {
             Some(stored) => stored.document.id,
             None if self.view.level() >= FOURTH => {
@@ -22,7 +25,20 @@ impl Planner<'_> {
         };
         self.leveled(&mut team)?;
         let warnings = checked(&team)?;
-        let rows = vec![self.row(&team, Vec::new(), expected)?];
+        if let Some(name) = team.default_credential.as_ref().filter(|name| Some(*name) != former_credential.as_ref()) {
+            self.check_default_credential(name)?;
+        }
+        let refs = team.default_credential.iter().map(|name| row(Table::Credential, vec![name.clone()])).collect();
+        let rows = vec![self.row(&team, refs, expected)?];
         Ok(OperationPlan { warnings, ..planned(team, rows) })
+    }
+
+    /// Nodes trust the endpoints of a default credential, so no team's member may have chosen them.
+    fn check_default_credential(&self, name: &str) -> Result<(), AdminError> {
+        if self.view.get(Table::Credential, &[name]).is_some() && self.view.owns(Table::Credential, name) {
+            return Ok(());
+        }
+        let hint = format!("run `sluice credential create {name}`, or `sluice team assign none credential/{name}`");
+        Err(AdminError::invalid("defaultCredential", format!("the platform has no credential {name:?}"), &hint))
     }
 }

@@ -5,6 +5,7 @@ use sluice_model::{
     check::alarm::cloudwatch::{all_actions, has_topic, is_arn, is_topic, unavailable_reason},
     ids::ACCOUNT_ID,
     level,
+    owner::Owner,
 };
 use sluice_proto::{
     model::{Account, Alarm},
@@ -23,18 +24,18 @@ pub fn alarm_obstacles(view: &StateView, alarm: &Alarm) -> Vec<Diagnostic> {
             let hint = "correct the metric, or create the alarm in the service that has the metric";
             vec![Diagnostic::warning("alarm-without-data", "metricName", message).hint(hint)]
         }
-        None => action_warnings(view, alarm, owning_team(view, alarm).as_deref()),
+        None => action_warnings(view, alarm),
     }
 }
 
-/// Returns the name of the credential with which the alarms of `team`, or else of the platform, publish to SNS.
+/// Returns the name of the credential with which the alarms of `owner` publish to SNS.
 ///
 /// # Errors
 /// The command with which an admin can provide it. A team needs the same rights as for a relayed call.
-pub fn topic_credential(view: &StateView, team: Option<&str>) -> Result<String, String> {
-    let account = read::by_id::<Account>(&view.unscoped(), ACCOUNT_ID).unwrap_or_default();
-    let name = account.default_credential.ok_or("sluice account set --default-credential NAME")?;
-    let Some(team) = team else { return Ok(name) };
+pub fn topic_credential(view: &StateView, owner: &Owner) -> Result<String, String> {
+    let account = read::by_id::<Account>(&view.for_owner(Owner::Platform), ACCOUNT_ID).unwrap_or_default();
+    let name = read::default_credential_for(view, owner).ok_or("sluice account set --default-credential NAME")?;
+    let Some(team) = owner.team() else { return Ok(name) };
     if !view.team_settings(team).unwrap_or_default().allow_relay() {
         return Err(format!("sluice team set {team} --allow-relay"));
     }
@@ -46,11 +47,7 @@ pub fn topic_credential(view: &StateView, team: Option<&str>) -> Result<String, 
     Err(format!("sluice account set --relay-services {}", services.join(",")))
 }
 
-pub(super) fn owning_team(view: &StateView, alarm: &Alarm) -> Option<String> {
-    view.owner_of(Table::Alarm, &[&alarm.alarm_name])
-}
-
-pub(super) fn action_warnings(view: &StateView, alarm: &Alarm, team: Option<&str>) -> Vec<Diagnostic> {
+pub(super) fn action_warnings(view: &StateView, alarm: &Alarm) -> Vec<Diagnostic> {
     if alarm.actions_enabled == Some(false) {
         return Vec::new();
     }
@@ -65,7 +62,8 @@ pub(super) fn action_warnings(view: &StateView, alarm: &Alarm, team: Option<&str
     if !alarm.publishes_to_topics() {
         warnings.push(not_saved_again(view, alarm));
     }
-    if let Err(command) = topic_credential(view, team) {
+    let holder = view.for_holder(Table::Alarm, &alarm.alarm_name);
+    if let Err(command) = topic_credential(view, &holder.scope_owner()) {
         let message = "the alarm has no credential with which to publish to SNS";
         let warning = Diagnostic::warning("alarm-credential-missing", AT, message);
         warnings.push(warning.hint(format!("ask an admin to run `{command}`")));

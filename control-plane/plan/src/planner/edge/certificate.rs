@@ -73,7 +73,7 @@ impl Planner<'_> {
         certificate: &mut Certificate,
         before: &Certificate,
     ) -> Result<Vec<Diagnostic>, AdminError> {
-        let key = for_owner(self.tools.secrets.credentials(self.view)?, self.view, Table::Certificate, &certificate.id);
+        let key = for_owner(self.tools.secrets.credentials(self.view)?, self.view);
         let open = |sealed| key.certificate_key(&Certificate { private_key: Some(sealed), ..Certificate::default() });
         let open = within_team(self.view, &key, before.private_key.clone(), open);
         let materials = (material(certificate), material(before));

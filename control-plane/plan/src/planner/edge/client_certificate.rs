@@ -29,7 +29,7 @@ impl Planner<'_> {
         let (found, expected) = self.present(&client, expected)?;
         let before = found.map(|found| found.document).unwrap_or_default();
         let (key, now) = (self.tools.secrets.credentials(self.view)?, seconds(self.now_ms));
-        let key = for_owner(key, self.view, Table::ClientCertificate, &client.id);
+        let key = for_owner(key, self.view);
         let pair = match client.pem_encoded_certificate.as_ref().or(before.pem_encoded_certificate.as_ref()) {
             None if client.private_key.is_none() => self
                 .tools

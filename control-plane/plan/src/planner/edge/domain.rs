@@ -92,8 +92,9 @@ impl Planner<'_> {
 
     /// A team that only shares a domain need not see its certificate and trust store. `team::enforce` retains the stored ones.
     fn tls_refs(&self, domain: &DomainName, before: &DomainName) -> Vec<Reference> {
-        let shared_with = self.view.ownership(Table::DomainName, &domain.domain_name).shared_with;
-        if shared_with.iter().any(|team| Some(team.as_str()) == self.view.team()) {
+        let name = &domain.domain_name;
+        let is_shared = self.view.may_use(Table::DomainName, name) && !self.view.owns(Table::DomainName, name);
+        if is_shared && self.view.team().is_some() {
             return Vec::new();
         }
         [self.certificate_ref(domain, before), self.trust_store_ref(domain)].into_iter().flatten().collect()

@@ -1,7 +1,7 @@
 //! Reads the PEM of server and client certificates, and reports its problems.
 
 use sluice_model::{CredentialKey, certificate::is_sealed, owner::OwnerId};
-use sluice_proto::{model::Diagnostic, raft::Table};
+use sluice_proto::model::Diagnostic;
 use sluice_x509::{Input, KeyPairPem, PemError, Purpose, has_private_key};
 
 use crate::{
@@ -70,10 +70,9 @@ impl PemFields {
     }
 }
 
-/// Binds `key` to the team of an object, or to the caller's team if the object is new.
-pub(super) fn for_owner(key: CredentialKey, view: &StateView, table: Table, id: &str) -> CredentialKey {
-    let owner = view.owner_of(table, &[id]);
-    let team_id = view.team().or(owner.as_deref()).map(|team| view.team_id(team));
+/// Binds `key` to the owner of the object that is planned on `view`.
+pub(super) fn for_owner(key: CredentialKey, view: &StateView) -> CredentialKey {
+    let team_id = view.scope_owner().team().map(|team| view.team_id(team));
     key.for_team(team_id.as_ref().map(OwnerId::as_str))
 }
 

@@ -21,7 +21,9 @@ impl Planner<'_> {
     pub(super) fn mutual_tls_warnings(&self, domain: &DomainName, before: &DomainName) -> Vec<Diagnostic> {
         let mut warnings = self.trust_store_change(domain, before);
         let is_protected = domain.mutual_tls_authentication.is_some();
-        if !is_protected && self.view.list::<&str>(Table::TrustStore, &[], None, 1).items.is_empty() {
+        let has_stores = || !self.view.list::<&str>(Table::TrustStore, &[], None, 1).items.is_empty();
+        // Another owner's domain can serve the same stage, with a trust store that this view lacks.
+        if !is_protected && !has_stores() && !self.view.has_teams() {
             return warnings;
         }
         let is_unchanged = is_protected == before.mutual_tls_authentication.is_some();
@@ -76,7 +78,8 @@ impl Planner<'_> {
         }
         let is_protected = domain.mutual_tls_authentication.is_some();
         let differs = |name: &String| {
-            let other = read::by_id::<DomainName>(self.view, name).filter(|_| *name != domain.domain_name);
+            let other = read::referrer::<DomainName>(self.view, std::slice::from_ref(name));
+            let other = other.filter(|_| *name != domain.domain_name);
             other.is_some_and(|other| other.mutual_tls_authentication.is_some() != is_protected)
         };
         let names = users.into_iter().filter(|(table, _)| *table == Table::DomainName).flat_map(|(_, key)| key);

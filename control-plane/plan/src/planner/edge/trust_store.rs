@@ -95,7 +95,7 @@ impl Planner<'_> {
             return Err(AdminError::invalid("uri", message, "use another URI, or change that trust store"));
         }
         for (_, key) in self.view.refs_to(Table::TrustStore, &[&store.name], usize::MAX) {
-            let domain = read::find::<DomainName>(self.view, &key).map(|found| found.document).unwrap_or_default();
+            let domain = read::referrer::<DomainName>(self.view, &key).unwrap_or_default();
             let Some(used) = domain.mutual_tls_authentication else { continue };
             if !trust_store_matches(store, &used.truststore_uri) {
                 let message =

@@ -42,7 +42,7 @@ impl Planner<'_> {
     pub(crate) fn put_web_acl(&mut self, mut acl: WebAcl, expected: Option<u64>) -> Result<OperationPlan, AdminError> {
         self.identify(WafKind::WebAcl, &mut acl.id, &mut acl.name);
         let refs = self.resolve_rules(&mut acl.rules)?;
-        let problems = check_web_acl(&acl, &self.groups_of(&acl));
+        let problems = check_web_acl(&acl, &Self::groups_of(self.view, &acl));
         self.put_waf_document(acl, refs, problems, expected)
     }
 
@@ -79,16 +79,18 @@ impl Planner<'_> {
         self.put_waf_document(set, Vec::new(), problems, expected)
     }
 
-    fn groups_of(&self, acl: &WebAcl) -> Vec<RuleGroup> {
+    fn groups_of(view: &StateView, acl: &WebAcl) -> Vec<RuleGroup> {
         let groups = references(&acl.rules).into_iter().filter(|reference| reference.kind == WafKind::RuleGroup);
-        groups.filter_map(|reference| read::by_id(self.view, &reference.id)).collect()
+        groups.filter_map(|reference| read::by_id(view, &reference.id)).collect()
     }
 
     /// Checks that every web ACL that uses the rule group remains valid. Data nodes would not serve its stages otherwise.
     fn check_users_of(&self, group: &RuleGroup) -> Result<(), AdminError> {
         for (_, key) in self.view.refs_to(Table::RuleGroup, &[&group.id], usize::MAX) {
-            let Some(acl) = read::find::<WebAcl>(self.view, &key).map(|found| found.document) else { continue };
-            let mut groups = self.groups_of(&acl);
+            // The web ACL of an owner that shares the group can have groups of its own.
+            let view = sluice_state::OwnerView::for_row(self.view, Table::WebAcl, &key);
+            let Some(acl) = read::find::<WebAcl>(&view, &key).map(|found| found.document) else { continue };
+            let mut groups = Self::groups_of(&view, &acl);
             groups.iter_mut().filter(|stored| stored.id == group.id).for_each(|stored| stored.clone_from(group));
             let problems = check_web_acl(&acl, &groups).into_messages();
             if let Some(error) = problems.iter().find(|problem| problem.severity != "warning") {

@@ -7,6 +7,7 @@ use std::{
 
 use sluice_model::event_source::{key, with_defaults};
 use sluice_proto::model::Function;
+use sluice_proto::raft::Table;
 
 use crate::{StateView, document::read, error::AdminError, planner::Planner};
 
@@ -48,8 +49,10 @@ impl Planner<'_> {
 
 /// Returns the UUIDs of the mappings of all teams.
 fn all_uuids(view: &StateView) -> BTreeSet<String> {
-    // An unscoped view lacks the earlier operations of a team's change, so the team's own view takes precedence.
-    let functions = read::all::<Function>(&view.unscoped()).into_iter().chain(read::all::<Function>(view));
+    let rows = view.all_owners().list::<&str>(Table::Function, &[], None, usize::MAX - 1).items;
+    let stored = rows.iter().filter_map(|(_, row)| read::decode::<Function>(Table::Function, &row.bytes));
+    // The stored rows lack the earlier operations of a team's change, so the team's own view takes precedence.
+    let functions = stored.chain(read::all::<Function>(view));
     let by_name: BTreeMap<_, _> = functions.map(|one| (one.function_name, one.event_source_mappings)).collect();
     by_name.into_values().flatten().map(|mapping| mapping.uuid).collect()
 }

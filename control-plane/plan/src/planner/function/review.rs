@@ -49,8 +49,8 @@ impl ExtensionCache {
         if let Some(cached) = lock().get(&key) {
             return cached.clone();
         }
-        // The layer may belong to another team.
-        let view: &StateView = &view.unscoped();
+        // The layer may belong to another team. Archives have no owner, so the platform's view has them all.
+        let view: &StateView = &view.for_owner(sluice_model::owner::Owner::Platform);
         let stored = find_archive(view, &key)?;
         let archive = zip::ZipArchive::new(ArchiveReader::new(view, &stored)).ok()?;
         let found = archive.file_names().flatten().find_map(|name| {

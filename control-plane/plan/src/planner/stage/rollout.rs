@@ -42,12 +42,10 @@ pub enum AlarmStatus {
 
 /// Returns the status of the alarm `name`, among the alarms that the API may refer to.
 pub fn alarm_status(view: &StateView, api_id: &str, name: &str) -> AlarmStatus {
-    let is_shared = || view.owner(Table::RestApi, api_id).may_use(&view.ownership(Table::Alarm, name));
-    let is_visible = view.for_holder(Table::RestApi, api_id).get(Table::Alarm, &[name]).is_some();
-    if !(is_visible || (view.unscoped().get(Table::Alarm, &[name]).is_some() && is_shared())) {
+    if view.for_holder(Table::RestApi, api_id).get_referenced(Table::Alarm, name).is_none() {
         return AlarmStatus::Missing;
     }
-    let state = view.unscoped().get(Table::AlarmState, &[name]);
+    let state = view.all_owners().get(Table::AlarmState, &[name]);
     match state.and_then(|stored| read::decode::<AlarmState>(Table::AlarmState, &stored.bytes)) {
         Some(state) if state.value() == alarm_state::Value::Alarm => AlarmStatus::Firing,
         _ => AlarmStatus::Quiet,

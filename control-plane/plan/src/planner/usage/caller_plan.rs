@@ -1,29 +1,20 @@
 //! Checks a plan by caller against its stages: their other plans, their methods, and the data nodes that serve them.
 
-use std::collections::BTreeMap;
-
-use prost::Message;
-use sluice_compile::Entry;
-use sluice_model::{
-    check::usage_plan::callers::{CallerRule, Verifier},
-    level::FOURTH,
-    protocol::{CONNECT, Protocol},
-};
+use sluice_model::{check::usage_plan::callers::CallerRule, level::FOURTH};
 use sluice_proto::{
-    model::{ApiStage, Authorizer, Diagnostic, Method, Resource, Route, Stage, UsagePlan},
+    model::{ApiStage, Diagnostic, Stage, UsagePlan},
     raft::Table,
 };
 
-use super::usage_plan::same;
+use super::{
+    caller_coverage::{NO_IDENTITY, caller_plans_of, route_names, route_verifiers},
+    usage_plan::same,
+};
 use crate::{
-    StateView,
     document::read,
     error::{AdminError, fault},
     planner::Planner,
 };
-
-/// The most methods that a warning names.
-const NAMED_METHODS_MAX: usize = 5;
 
 impl Planner<'_> {
     /// Checks the stages on which the plan's rule is new, and returns warnings about their methods.
@@ -56,12 +47,9 @@ impl Planner<'_> {
 
     /// Rejects a plan if another owner limits the callers of `stage`. Otherwise, a condition of one could replace the other's default plan.
     fn check_single_owner(&self, plan: &UsagePlan, stage: &ApiStage) -> Result<(), AdminError> {
-        let all: &StateView = &self.view.unscoped();
-        // A team's new plan has no recorded owner yet.
-        let team = self.view.team().map_or_else(|| all.ownership(Table::Plan, &plan.id).team, str::to_owned);
-        let ids = read::plans_of_stage(all, &stage.api_id, &stage.stage);
-        let foreign = ids.iter().filter(|id| all.ownership(Table::Plan, id).team != team);
-        if foreign.filter_map(|id| read::plan(all, id)).all(|other| other.document.per.is_none()) {
+        let holder = self.view.for_holder(Table::Plan, &plan.id);
+        let plans = caller_plans_of(self.view, &stage.api_id, &stage.stage);
+        if plans.iter().all(|other| other.id == plan.id || holder.owns(Table::Plan, &other.id)) {
             return Ok(());
         }
         Err(AdminError::conflict(format!(
@@ -93,21 +81,12 @@ impl Planner<'_> {
         at: String,
     ) -> Option<Diagnostic> {
         let deployed = read::find::<Stage>(self.view, &[stage.api_id.clone(), stage.stage.clone()])?;
-        let mut verifiers = verifiers(&self.served_entries(&deployed.document));
-        if read::protocol(self.view, &stage.api_id) == Protocol::WebSocket {
-            // Messages have the identity of their handshake.
-            verifiers = BTreeMap::from([(CONNECT.to_owned(), verifiers.remove(CONNECT).flatten())]);
-        }
-        verifiers.retain(|name, verifier| {
-            verifier.map_or(!name.starts_with("OPTIONS "), |verifier| verifier != rule.per.verifier)
-        });
+        let mut verifiers = route_verifiers(self.view, &stage.api_id, &self.served_entries(&deployed.document));
+        verifiers.retain(|_, verifier| *verifier != Some(rule.per.verifier));
         if verifiers.is_empty() {
             return None;
         }
-        let mut names = verifiers.keys().take(NAMED_METHODS_MAX).cloned().collect::<Vec<_>>().join(", ");
-        if verifiers.len() > NAMED_METHODS_MAX {
-            names = format!("{names} and {} more", verifiers.len() - NAMED_METHODS_MAX);
-        }
+        let names = route_names(&verifiers);
         let (effect, alternative) = match rule.when {
             Some(_) => ("this plan never applies to them", ""),
             None => ("their requests get 403 unless another plan matches", ", or select callers with `--when`"),
@@ -115,33 +94,6 @@ impl Planner<'_> {
         let message =
             format!("these routes of stage {} have no identity {}, so {effect}: {names}", stage.stage, plan.per());
         let hint = format!("give the routes that type of authorization and deploy the API{alternative}");
-        Some(Diagnostic { severity: "warning".to_owned(), ..fault("no-caller-identity", at, message, hint) })
+        Some(Diagnostic { severity: "warning".to_owned(), ..fault(NO_IDENTITY, at, message, hint) })
     }
-}
-
-/// Returns how each method or route verifies its callers, by route key.
-fn verifiers(entries: &[Entry]) -> BTreeMap<String, Option<Verifier>> {
-    let authorizers: Vec<Authorizer> = documents(entries, Table::Authorizer).collect();
-    let verifier = |kind: Option<&str>, authorizer_id: &str| match kind {
-        Some("AWS_IAM") => Some(Verifier::Iam),
-        Some("NONE") => None,
-        _ => {
-            let authorizer = authorizers.iter().find(|authorizer| authorizer.id == authorizer_id)?;
-            let is_function = matches!(authorizer.r#type.as_str(), "TOKEN" | "REQUEST");
-            Some(if is_function { Verifier::Function } else { Verifier::Token })
-        }
-    };
-    let paths: BTreeMap<_, _> =
-        documents::<Resource>(entries, Table::Resource).map(|resource| (resource.id, resource.path)).collect();
-    let methods = documents::<Method>(entries, Table::Method).filter_map(|method| {
-        let name = format!("{} {}", method.http_method, paths.get(&method.resource_id)?);
-        Some((name, verifier(method.authorization_type.as_deref(), method.authorizer_id())))
-    });
-    let routes = documents::<Route>(entries, Table::Route)
-        .map(|route| (route.route_key.clone(), verifier(route.authorization_type.as_deref(), route.authorizer_id())));
-    methods.chain(routes).collect()
-}
-
-fn documents<M: Message + Default>(entries: &[Entry], table: Table) -> impl Iterator<Item = M> {
-    entries.iter().filter(move |entry| entry.table == table).filter_map(|entry| M::decode(entry.bytes.as_ref()).ok())
 }

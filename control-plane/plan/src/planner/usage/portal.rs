@@ -144,10 +144,9 @@ impl Planner<'_> {
     }
 
     fn key_removals(&self, subscription: &PortalSubscription) -> Vec<RowChange> {
-        let remove = |id: &String| {
-            let version = self.view.get(Table::ApiKey, &[id])?.version;
-            Some(removal(row(Table::ApiKey, vec![id.clone()]), (version != PENDING).then_some(version)))
+        let remove = |key: read::Found<sluice_proto::model::ApiKey>| {
+            removal(row(Table::ApiKey, vec![key.document.id]), (key.version != PENDING).then_some(key.version))
         };
-        subscription.key_ids.iter().filter_map(remove).collect()
+        developer::developer_keys(self.view, subscription).into_iter().map(remove).collect()
     }
 }

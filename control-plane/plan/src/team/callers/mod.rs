@@ -11,14 +11,13 @@ mod upgrade;
 use std::collections::{BTreeMap, BTreeSet};
 
 use sluice_model::{level, owner::Owner};
+use sluice_policy::CallerRule;
 use sluice_proto::{
     model::{CallerBinding, Ownership},
     raft::{RowChange, Table},
 };
 
-use self::policies::{
-    HOLDERS, all_holders, all_rules, named_object, owner_of_caller, rules, saved_policies, written_policies,
-};
+use self::policies::{HOLDERS, all_rules, ids, named_object, rules, saved_policies, written_policies};
 pub use self::report::{caller_warnings, unreviewed_callers};
 pub(super) use self::upgrade::bind_existing;
 use super::{
@@ -75,8 +74,8 @@ pub(super) fn follow_move(view: &StateView, transfer: &mut Transfer) -> BTreeMap
     if view.level() < level::FOURTH || !transfer.objects.keys().any(is_affected) {
         return rebound;
     }
-    for holder in all_holders(view) {
-        let (before, mut after) = (holder.ownership(view), transfer.ownership(view, &holder));
+    for (holder, before) in all_holders(view) {
+        let mut after = transfer.ownership(view, &holder);
         let is_moved = before.team != after.team;
         let mut admitted = BTreeSet::new();
         for rule in all_rules(view, &holder).values() {
@@ -99,6 +98,32 @@ pub(super) fn follow_move(view: &StateView, transfer: &mut Transfer) -> BTreeMap
         }
     }
     rebound
+}
+
+/// Returns the APIs, users and roles that the current policies of an API or function admit by name. They need not exist.
+pub(super) fn named_callers(view: &StateView, holder: &ObjectId) -> Vec<ObjectId> {
+    let current = rules(view, holder.table, &saved_policies(view, holder));
+    current.values().flat_map(CallerRule::names).filter_map(|name| named_object(&name)).collect()
+}
+
+/// Returns every API and function, with its ownership.
+fn all_holders(view: &StateView) -> Vec<(ObjectId, Ownership)> {
+    let mut holders = Vec::new();
+    for table in HOLDERS {
+        holders.extend(ids(view, table).iter().map(|id| (ObjectId::new(table, id), view.ownership(table, id))));
+    }
+    holders
+}
+
+/// Returns the present owner of a named caller, if any owner has it. A team is its own owner.
+fn owner_of_caller(view: &StateView, name: &str) -> Option<Owner> {
+    if let Some(team) = name.strip_prefix("team/") {
+        let owner = sluice_model::team::is_name(team).then(|| Owner::from_name(team))?;
+        return view.owner_id(&owner).map(|_| owner);
+    }
+    let caller = named_object(name)?;
+    view.all_owners().get(caller.table, &[&caller.id])?;
+    Some(view.owner(caller.table, &caller.id))
 }
 
 /// Returns whether a policy of `holder` trusts the callers of `owner` only by a binding.

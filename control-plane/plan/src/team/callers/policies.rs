@@ -7,7 +7,6 @@ use sluice_compile::read_function_policy;
 use sluice_model::{
     AwsAccount, Digest,
     function::policies,
-    owner::Owner,
     part::{key_is_valid, part_of},
     team::table_of_kind,
 };
@@ -32,11 +31,6 @@ pub(super) type Rules = BTreeMap<u64, CallerRule>;
 
 pub(super) fn ids(view: &StateView, table: Table) -> Vec<String> {
     view.list::<&str>(table, &[], None, usize::MAX - 1).items.into_iter().map(|(key, _)| key.concat()).collect()
-}
-
-pub(super) fn all_holders(view: &StateView) -> Vec<ObjectId> {
-    let of_table = |table: Table| ids(view, table).into_iter().map(move |id| ObjectId::new(table, id));
-    HOLDERS.into_iter().flat_map(of_table).collect()
 }
 
 /// Returns the policies in an object's current definition.
@@ -121,14 +115,4 @@ pub(super) fn named_object(name: &str) -> Option<ObjectId> {
     let table =
         table_of_kind(kind).filter(|table| matches!(table, Table::RestApi | Table::IamUser | Table::IamRole))?;
     Some(ObjectId::new(table, id))
-}
-
-/// Returns the present owner of a named caller, if it exists. A team is its own owner.
-pub(super) fn owner_of_caller(view: &StateView, name: &str) -> Option<Owner> {
-    if let Some(team) = name.strip_prefix("team/") {
-        let owner = sluice_model::team::is_name(team).then(|| Owner::from_name(team))?;
-        return view.owner_id(&owner).map(|_| owner);
-    }
-    let caller = named_object(name).filter(|caller| caller.exists(view))?;
-    Some(view.owner(caller.table, &caller.id))
 }

@@ -6,7 +6,10 @@ use sluice_model::{limits::DIAGNOSTICS_MAX, owner::Owner};
 use sluice_policy::Policy;
 use sluice_proto::{model::Diagnostic, raft::Table};
 
-use super::policies::{all_holders, ids, named_object, owner_of_caller, parse, rules, saved_policies};
+use super::{
+    all_holders, is_foreign, is_trusted, owner_of_caller,
+    policies::{named_object, parse, rules, saved_policies},
+};
 use crate::{StateView, document::read, error::fault, team::rows::ObjectId};
 
 const ADMITS_TEAM: &str = "policy-admits-team";
@@ -23,10 +26,10 @@ pub fn caller_warnings<'a>(
     if policies.is_empty() {
         return warnings;
     }
-    let (all, holder) = (view.unscoped(), ObjectId::new(table, id));
-    let own =
-        if holder.exists(&all) { view.owner(table, id) } else { Owner::from_name(view.team().unwrap_or_default()) };
-    if ids(&all, Table::Team).iter().all(|team| team == own.name()) {
+    let holder = ObjectId::new(table, id);
+    let own = view.for_holder(table, id).scope_owner();
+    let teams = view.all_owners().list::<&str>(Table::Team, &[], None, 2).items;
+    if teams.iter().all(|(key, _)| key.concat() == own.name()) {
         return warnings;
     }
     let (account, old) = (read::aws_account(view), rules(view, table, &saved_policies(view, &holder)));
@@ -39,7 +42,7 @@ pub fn caller_warnings<'a>(
             warnings.push(warning(ADMITS_TEAM, "policy", message, NAME_THE_TEAM));
         }
         for name in rule.names() {
-            match (owner_of_caller(&all, &name), named_object(&name)) {
+            match (owner_of_caller(view, &name), named_object(&name)) {
                 (Some(owner), _) if owner == own || owner == Owner::Platform => {}
                 (Some(owner), caller) => {
                     let callers = if caller.is_some() { name.as_str() } else { "callers" };
@@ -70,16 +73,17 @@ pub fn caller_warnings<'a>(
 /// Returns a warning for each user or role of another team that a policy trusts only because an earlier release admitted it.
 pub fn unreviewed_callers(view: &StateView) -> Vec<sluice_model::Diagnostic> {
     let mut problems = Vec::new();
-    for holder in all_holders(view) {
-        let mut bindings = holder.ownership(view).callers;
-        bindings.retain(|binding| binding.unreviewed);
+    for (holder, ownership) in all_holders(view) {
+        let bindings: Vec<_> = ownership.callers.iter().filter(|binding| binding.unreviewed).collect();
         if bindings.is_empty() {
             continue;
         }
         let current = rules(view, holder.table, &saved_policies(view, &holder));
         let admitted = bindings.iter().filter_map(|binding| {
             let owner = owner_of_caller(view, &binding.caller)?;
-            view.owner_id(&owner).filter(|id| id.as_str() == binding.owner_id)?;
+            (is_foreign(&owner, &ownership)
+                && is_trusted(view, &ownership, binding.statement, &binding.caller, &owner))
+            .then_some(())?;
             Some((current.get(&binding.statement)?.number(), &binding.caller, owner))
         });
         for (number, caller, owner) in admitted.collect::<BTreeSet<_>>() {

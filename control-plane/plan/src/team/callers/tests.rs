@@ -10,7 +10,7 @@ use crate::{
     command::{change, uploads::Uploads},
     document::ids::Ids,
     error::Reason,
-    planner::plan,
+    planner::plan_for_owner,
     team::{Author, enforce, unreviewed_callers, upgrade},
     testing::{TestCluster, new_cluster_at, put},
 };
@@ -33,8 +33,15 @@ fn cluster_with_teams(level: u32) -> TestCluster {
 fn commit_as(cluster: &TestCluster, team: &str, operation: Operation) -> Vec<String> {
     let (view, stamp) = (cluster.view(), stamp(cluster));
     let mut ids = Ids::for_request(team, &cluster.log_index().to_be_bytes());
-    let mut planned =
-        plan(&view.for_team(Some(team)), &cluster.tools, &mut ids, &stamp, &[operation]).unwrap().remove(0);
+    let mut planned = plan_for_owner(
+        &sluice_state::OwnerView::new(&view.for_owner(sluice_model::owner::Owner::from_name(team))),
+        &cluster.tools,
+        &mut ids,
+        &stamp,
+        &[operation],
+    )
+    .unwrap()
+    .remove(0);
     enforce(&view, None, Author::Member(team), &stamp, &Uploads::default(), &mut planned.rows).unwrap();
     cluster.commit(&change(stamp, planned.rows));
     planned.warnings.into_iter().filter(|one| one.code.starts_with("policy-")).map(|one| one.message).collect()
@@ -58,8 +65,9 @@ fn api(statements: &[Value]) -> Operation {
 }
 
 fn bound(cluster: &TestCluster) -> Vec<String> {
-    let mut names: Vec<_> =
-        cluster.view().ownership(Table::RestApi, API).callers.into_iter().map(|one| one.caller).collect();
+    let holders = super::all_holders(&cluster.view());
+    let (_, ownership) = holders.into_iter().find(|(one, _)| one.table == Table::RestApi && one.id == API).unwrap();
+    let mut names: Vec<_> = ownership.callers.into_iter().map(|one| one.caller).collect();
     names.sort();
     names
 }

@@ -10,8 +10,8 @@ use sluice_proto::{
 };
 
 use super::{
-    is_trusted,
-    policies::{all_holders, all_rules, ids, owner_of_caller},
+    all_holders, is_trusted, owner_of_caller,
+    policies::{all_rules, ids},
     set_binding,
 };
 use crate::{StateView, document::read, team::Transfer};
@@ -19,8 +19,8 @@ use crate::{StateView, document::read, team::Transfer};
 /// Adds to `transfer` a binding for each existing caller that a policy selects, if the caller's team has no ID yet.
 pub(in crate::team) fn bind_existing(view: &StateView, transfer: &mut Transfer) {
     let identities = identities(view);
-    for holder in all_holders(view) {
-        let before = transfer.ownership(view, &holder);
+    for (holder, stored) in all_holders(view) {
+        let before = transfer.objects.get(&holder).cloned().unwrap_or(stored);
         let mut after = before.clone();
         for rule in all_rules(view, &holder).values().filter(|rule| rule.needs_trust()) {
             bind_rule(view, rule, &identities, &mut after);

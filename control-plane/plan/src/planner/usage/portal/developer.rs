@@ -18,6 +18,7 @@ use sluice_proto::{
 };
 
 use crate::{
+    StateView,
     document::{
         read::{self, Found},
         resource_kind::row,
@@ -64,6 +65,16 @@ pub fn printable(text: &str, chars_max: usize) -> String {
 /// Returns whether a developer created the key. Configuration files neither export nor detach such keys.
 pub(crate) fn is_developer_key(key: &ApiKey) -> bool {
     key.tags.contains_key(PORTAL_TAG)
+}
+
+/// Returns the keys of a subscription. A revoked key leaves its ID there, and another owner can create a key with that ID.
+pub fn developer_keys(view: &StateView, subscription: &PortalSubscription) -> Vec<Found<ApiKey>> {
+    let of_plan = view.for_holder(Table::Plan, &subscription.plan_id);
+    let is_own = |id: &&String| {
+        // An admin can force a move that separates a key from its plan's owner.
+        of_plan.owns(Table::ApiKey, id) || view.get(Table::PlanKey, &[&subscription.plan_id, id]).is_some()
+    };
+    subscription.key_ids.iter().filter(is_own).filter_map(|id| read::find(view, std::slice::from_ref(id))).collect()
 }
 
 type Changes = (Vec<RowChange>, ChangeReply);
@@ -142,8 +153,7 @@ impl Planner<'_> {
     }
 
     fn cancel(&mut self, Found { document, version }: Found<PortalSubscription>) -> Result<Vec<RowChange>, AdminError> {
-        let mut keys = document.key_ids.iter().filter_map(|id| read::by_id::<ApiKey>(self.view, id));
-        keys.try_for_each(|key| require_replaceable(&key))?;
+        developer_keys(self.view, &document).iter().try_for_each(|key| require_replaceable(&key.document))?;
         let cancelled = PortalSubscription { status: CANCELLED.to_owned(), status_message: None, ..document };
         Ok(self.put_portal_subscription(cancelled, Some(version))?.rows)
     }
@@ -160,6 +170,9 @@ impl Planner<'_> {
         let plan = read::plan(self.view, &offer.plan_id).ok_or_else(|| denied("the plan does not exist"))?;
         let (view, limit) = (self.view, max_keys(offer) as usize);
         let exists = |id: &str| view.get(Table::ApiKey, &[id]).is_some();
+        let keys = developer_keys(view, &subscription);
+        // An ID that another owner has taken cannot be reused, so a new one replaces it.
+        subscription.key_ids.retain(|id| !exists(id) || keys.iter().any(|key| key.document.id == *id));
         let revoked = subscription.key_ids.iter().take(limit).find(|id| !exists(id)).cloned();
         let key_id = match revoked {
             Some(id) => id,
@@ -212,8 +225,7 @@ impl Planner<'_> {
 
     /// Returns an enabled key of the subscription. Another developer's key gets the same error as a missing one.
     fn own_key(&self, subscription: &PortalSubscription, key_id: &str) -> Result<Found<ApiKey>, AdminError> {
-        let id = subscription.key_ids.iter().find(|id| *id == key_id);
-        let key = id.and_then(|id| read::find::<ApiKey>(self.view, std::slice::from_ref(id)));
+        let key = developer_keys(self.view, subscription).into_iter().find(|key| key.document.id == key_id);
         let key = key.ok_or_else(|| denied("your subscription has no such key"))?;
         require_enabled(&key.document)?;
         Ok(key)
