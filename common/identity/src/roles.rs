@@ -120,6 +120,7 @@ pub const METHODS: &[Method] = &[
     row("/sluice.admin.v1.Keys/ImportCsv", DEPLOYER, MethodRouting::Local, AS_IT_COMES),
     row("/sluice.admin.v1.Usage/List", VIEWER, MethodRouting::Leader, SMALL),
     row("/sluice.admin.v1.Usage/ListHoldings", VIEWER, MethodRouting::Leader, SMALL),
+    row("/sluice.admin.v1.Callers/Erase", DEPLOYER, MethodRouting::Leader, SMALL),
     row("/sluice.admin.v1.Usage/Grant", DEPLOYER, MethodRouting::Leader, SMALL),
     row("/sluice.admin.v1.Metrics/Get", VIEWER, MethodRouting::Local, SMALL),
     row("/sluice.admin.v1.Logs/Query", VIEWER, MethodRouting::Local, SMALL),

@@ -126,7 +126,7 @@ impl Replica for MemoryReplica {
 
     fn view(&self) -> View<Self::Tables> {
         let inner = self.inner.lock().unwrap();
-        View(TeamScope::new(inner.stale.as_ref().unwrap_or(&inner.tables).clone(), None))
+        View(TeamScope::unfiltered(inner.stale.as_ref().unwrap_or(&inner.tables).clone()))
     }
 
     fn applied_in(_: &View<Self::Tables>) -> Option<u64> {
@@ -185,7 +185,7 @@ impl Replica for MemoryReplica {
 
     fn rewind(&self, _: RewindTo) -> Result<View<Self::Tables>, RewindError> {
         let past = self.inner.lock().unwrap().past.clone();
-        past.map(|tables| View(TeamScope::new(tables, None)))
+        past.map(|tables| View(TeamScope::unfiltered(tables)))
             .ok_or_else(|| RewindError::Storage("tables in memory have no past".to_owned()))
     }
 

@@ -84,6 +84,7 @@ const EXPECTED: &[(&str, &[&str])] = &[
             "admin.v1.Keys/ImportCsv",
             "admin.v1.Stacks/Delete",
             "admin.v1.Usage/Grant",
+            "admin.v1.Callers/Erase",
         ],
     ),
     (

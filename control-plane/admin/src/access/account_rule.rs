@@ -1,13 +1,13 @@
 //! The configuration that only an admin can change: some account settings, and protected credentials.
 //!
-//! A credential is protected if it is the default or is marked for functions. The rules examine planned rows, so they hold for puts,
-//! patches, deletions, applies and pruning alike.
+//! A credential is protected if it is the account's or a team's default, or is marked for functions. The rules examine planned rows, so
+//! they hold for puts, patches, deletions, applies and pruning alike.
 
 use sluice_identity::OperatorRole;
 use sluice_model::ids::ACCOUNT_ID;
 use sluice_plan::{StateView, document::read, error::AdminError, planner::implicit_foreign_accounts};
 use sluice_proto::{
-    model::{Account, Credential},
+    model::{Account, Credential, Team},
     raft::{RowChange, Table, row_change},
 };
 
@@ -50,12 +50,13 @@ fn account_change(view: &StateView, planned: &Account) -> Option<String> {
 
 /// Describes the part of a credential change that needs an admin, if any.
 fn credential_change(view: &StateView, name: &str, planned: &Credential) -> Option<String> {
-    let default = read::default_credential(view);
-    if default.as_deref() == Some(name) {
+    let of_teams = read::all::<Team>(view).into_iter().filter_map(|team| team.default_credential);
+    let defaults: Vec<_> = of_teams.chain(read::default_credential(view)).collect();
+    if defaults.iter().any(|default| default == name) {
         return Some("changing the default credential".to_owned());
     }
     let mut protected = read::all::<Credential>(view);
-    protected.retain(|stored| stored.for_functions() || default.as_ref() == Some(&stored.name));
+    protected.retain(|stored| stored.for_functions() || defaults.contains(&stored.name));
     if planned.for_functions() || protected.iter().any(|stored| stored.name == name) {
         return Some("changing a credential for functions".to_owned());
     }

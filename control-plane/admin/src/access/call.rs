@@ -6,23 +6,27 @@ use std::{
 };
 
 use sluice_identity::{OperatorRole, roles};
-use sluice_model::owner::PLATFORM;
+use sluice_model::owner::{Owner, ReadScope};
 use sluice_plan::{
     StateView,
     error::{AdminError, Reason},
 };
 use sluice_proto::raft::{AuditCall, RequestId, Stamp};
+use sluice_state::View;
 use uuid::{NoContext, Timestamp, Uuid};
 
 use super::{
+    acting_team::{self, ActingTeam},
     iam::IamPrincipal,
     operators::restrict,
     origin::Origin,
     permission::{Action, Permission, Resource},
     principal::Principal,
+    restrictions::require_team,
     shared_barrier::SharedBarrier,
     stack_step::StackStep,
 };
+use crate::node::replica::ScopedTables;
 
 /// Timeout of a unary call that sets none.
 const TIMEOUT_DEFAULT: Duration = Duration::from_secs(30);
@@ -51,8 +55,10 @@ pub(crate) struct Call {
     origin: Option<Origin>,
     /// Set if a CloudFormation stack makes the call for the principal.
     pub(crate) stack_step: Option<Arc<StackStep>>,
-    /// The team within which a caller without a team has asked to act.
-    pub(crate) acting_team: Option<String>,
+    /// The owner for whom a caller without a team has asked to act.
+    pub(crate) acting_owner: Option<Owner>,
+    /// Whether a data node makes the call for a developer at a portal.
+    pub(crate) is_developer: bool,
     /// Set if the call is one of several that serve a client request.
     pub(crate) shared_barrier: Option<Arc<SharedBarrier>>,
 }
@@ -68,7 +74,8 @@ impl Call {
             forwarded_id: None,
             origin: None,
             stack_step: None,
-            acting_team: None,
+            acting_owner: None,
+            is_developer: false,
             shared_barrier: None,
         }
     }
@@ -88,6 +95,7 @@ impl Call {
             forwarded_id: extensions.get::<ForwardedRequestId>().map(|id| id.0.clone()),
             origin: extensions.get::<Origin>().cloned(),
             stack_step: extensions.get().cloned(),
+            acting_owner: extensions.get::<ActingTeam>().map(|team| Owner::from_name(&team.0)),
             shared_barrier: extensions.get().cloned(),
             ..Self::new(Principal::from_extensions(extensions), action, resource, deadline)
         }
@@ -102,9 +110,36 @@ impl Call {
         }
     }
 
-    /// Returns the team to which the call is limited: the caller's, the one that the request names, or that of the stack that makes it.
-    pub(crate) fn team(&self) -> Option<&str> {
-        self.principal.team().or(self.acting_team.as_deref()).or_else(|| self.stack_step.as_ref()?.team())
+    /// Returns the owner for whom the call writes and resolves references: the caller's team, the owner that the request names, that of
+    /// the stack that makes it, or else the platform.
+    pub(crate) fn owner(&self) -> Owner {
+        let of_stack = || self.stack_step.as_ref()?.stack_owner.get().cloned();
+        let of_caller = self.principal.team().map(Owner::from_name);
+        of_caller.or_else(|| self.acting_owner.clone()).or_else(of_stack).unwrap_or(Owner::Platform)
+    }
+
+    /// Returns the owners whose objects and data the call can list and read.
+    pub(crate) fn read_scope(&self) -> ReadScope {
+        match self.owner() {
+            Owner::Platform if self.acting_owner.is_none() && self.stack_step.is_none() => ReadScope::AllOwners,
+            owner => ReadScope::Owner(owner),
+        }
+    }
+
+    /// Returns whether the call can read what concerns the whole cluster.
+    pub(crate) fn reads_all_owners(&self) -> bool {
+        self.read_scope() == ReadScope::AllOwners
+    }
+
+    /// Restricts a node's `view` to what the call can read.
+    pub(crate) fn readable<T: ScopedTables>(&self, view: View<T>) -> View<T> {
+        // A stack reads in order to write, and its resource may have been assigned to another owner.
+        if self.stack_step.is_some() { self.writable(view) } else { view.0.read_view(&self.read_scope()) }
+    }
+
+    /// Restricts a node's `view` to the objects among which the call's names are resolved.
+    pub(crate) fn writable<T: ScopedTables>(&self, view: View<T>) -> View<T> {
+        view.0.write_view(self.owner())
     }
 
     /// Limits the call to the team that its request names, if any.
@@ -112,16 +147,14 @@ impl Call {
     /// # Errors
     /// The team does not exist, or the caller is a member of another one.
     pub(crate) fn within(&self, view: &StateView, team: &str) -> Result<Self, AdminError> {
-        match self.team() {
-            own if team.is_empty() || own == Some(team) => Ok(self.clone()),
-            Some(own) => {
-                Err(AdminError::new(Reason::Denied, format!("a member of team {own} cannot act in team {team}")))
+        let named = Owner::from_name(team);
+        match self.owner() {
+            own if team.is_empty() || own == named => Ok(self.clone()),
+            Owner::Platform => {
+                acting_team::require_exists(view, team)?;
+                Ok(Self { acting_owner: Some(named), ..self.clone() })
             }
-            None if team == PLATFORM => Ok(self.clone()),
-            None if view.team_settings(team).is_none() => {
-                Err(AdminError::not_found(format!("team {team} does not exist")))
-            }
-            None => Ok(Self { acting_team: Some(team.to_owned()), ..self.clone() }),
+            own => Err(acting_team::other_team(own.name(), team)),
         }
     }
 
@@ -146,7 +179,7 @@ impl Call {
             Principal::Peer(accepted) => {
                 let current = restrict(view, accepted.peer.clone(), accepted.restriction.clone(), now_ms);
                 if current.is_some_and(|current| current.restriction == accepted.restriction) {
-                    return Ok(());
+                    return require_team(view, &self.principal.owner_id()).map(drop);
                 }
                 let message = format!("the token or certificate of operator {} is no longer valid", self.actor);
                 Err(AdminError::new(Reason::Denied, message))
@@ -154,7 +187,7 @@ impl Call {
             Principal::Iam(accepted) => {
                 let current = IamPrincipal::look_up(view, accepted.caller.clone());
                 let current = current.map_err(|error| AdminError::new(Reason::Denied, error.to_string()))?;
-                if Some(current.authorize(view)?) < accepted.role || current.team != accepted.team {
+                if Some(current.authorize(view)?) < accepted.role || current.owner_id != accepted.owner_id {
                     return Err(current.denied("because the grant of the access key was reduced"));
                 }
                 self.permission.check(&self.principal)

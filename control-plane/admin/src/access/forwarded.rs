@@ -14,7 +14,7 @@ use super::{
     iam::{IamPrincipal, unauthenticated},
     operators::{look_up, restrict},
     principal::Principal,
-    restrictions::Restriction,
+    restrictions::{Restriction, require_team},
 };
 
 /// Returns the caller of a forwarded request, with no more privileges than the forwarding node reported.
@@ -23,8 +23,11 @@ use super::{
 /// `invalid_argument` for an unknown role, `unauthenticated` for a credential that is not valid on this node.
 pub(crate) fn principal(view: &StateView, call: &ForwardRequest, now_ms: u64) -> Result<Principal, Status> {
     let Some(caller) = &call.iam_caller else {
-        let found = restrict(view, peer(view, call, now_ms)?, Restriction::from_team(&call.team), now_ms);
-        return found.map(Principal::Peer).ok_or_else(|| invalid_credential(&call.actor));
+        let federated = Restriction::from_team(view, &call.team, &call.team_id);
+        let found = restrict(view, peer(view, call, now_ms)?, federated, now_ms);
+        let principal = Principal::Peer(found.ok_or_else(|| invalid_credential(&call.actor))?);
+        require_team(view, &principal.owner_id())?;
+        return Ok(principal);
     };
     let principal = IamPrincipal::look_up(view, caller.clone()).map_err(|error| unauthenticated(&error))?;
     Ok(Principal::Iam(Box::new(principal)))
@@ -34,7 +37,7 @@ pub(crate) fn principal(view: &StateView, call: &ForwardRequest, now_ms: u64) ->
 pub(crate) fn request_for(principal: &Principal) -> ForwardRequest {
     let (actor, role) = (principal.actor().to_owned(), principal.role_name().to_owned());
     let team = principal.team().unwrap_or_default().to_owned();
-    let request = ForwardRequest { actor, role, team, ..ForwardRequest::default() };
+    let request = ForwardRequest { actor, role, team, team_id: principal.audited_team(), ..ForwardRequest::default() };
     match principal {
         Principal::Peer(peer) => {
             // The leader derives the `backup` role from the stored operator.

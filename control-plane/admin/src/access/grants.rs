@@ -8,6 +8,7 @@ pub(crate) mod roles;
 
 use bytes::Bytes;
 use sluice_identity::OperatorRole;
+use sluice_model::owner::{Owner, OwnerId};
 use sluice_plan::{
     StateView,
     document::{read, resource_kind::row},
@@ -20,6 +21,27 @@ use sluice_proto::{
 
 /// The maximum number of access keys that can be granted a management role. Every IAM identity change reads all grants.
 pub(crate) const GRANTS_MAX: usize = 1_000;
+
+/// The name of an IAM identity that can have a grant.
+#[derive(Clone, Copy)]
+pub(crate) enum Grantee<'a> {
+    User(&'a str),
+    Role(&'a str),
+}
+
+impl Grantee<'_> {
+    pub(crate) fn owner(self, view: &StateView) -> Owner {
+        match self {
+            Self::User(name) => view.owner(Table::IamUser, name),
+            Self::Role(name) => view.owner(Table::IamRole, name),
+        }
+    }
+}
+
+/// Returns the ID of the team to which a grant is limited, or else the platform's.
+pub(crate) fn team_id(view: &StateView, grant: &ManagementGrant) -> OwnerId {
+    view.stamped_owner(&grant.team, &grant.team_id)
+}
 
 /// Looks up the management role granted to an access key. Does not check whether the key has changed since then.
 pub(crate) fn find(view: &StateView, access_key_id: &str) -> Option<ManagementGrant> {

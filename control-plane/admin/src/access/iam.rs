@@ -5,7 +5,11 @@
 
 use prost::Message as _;
 use sluice_identity::OperatorRole;
-use sluice_model::{AwsAccount, limits::ACTOR_BYTES_MAX, owner::OwnerId};
+use sluice_model::{
+    AwsAccount,
+    limits::ACTOR_BYTES_MAX,
+    owner::{Owner, OwnerId},
+};
 use sluice_plan::{
     StateView,
     document::read,
@@ -14,13 +18,13 @@ use sluice_plan::{
 use sluice_proto::{
     admin::ErrorDetails,
     model::{IamAccessKey, IamRole, IamUser},
-    raft::{IamAction, IamCaller, Table},
+    raft::{IamAction, IamCaller},
 };
 use sluice_sigv4::Unverified;
 use tonic::{Code, Status};
 
 use super::{
-    grants,
+    grants::{self, Grantee},
     outside_actions::OutsideAction,
     policies::{self, PolicyHolder},
     restrictions::require_team,
@@ -42,10 +46,10 @@ pub(crate) struct IamPrincipal {
     pub(crate) caller: IamCaller,
     /// The role that is granted to the access key.
     pub(crate) role: Option<OperatorRole>,
-    /// The team to which the grant is limited.
-    pub(crate) team: Option<String>,
-    /// The ID that `team` had when the caller was authenticated.
-    pub(crate) team_id: Option<OwnerId>,
+    /// The team to which the grant is limited or, for a function, the owner of its role.
+    pub(crate) owner: Owner,
+    /// The ID of `owner`. A restore may have removed that team.
+    pub(crate) owner_id: OwnerId,
     /// The user of the access key or the role of the function. `None` for a temporary key.
     holder: Option<PolicyHolder>,
 }
@@ -87,13 +91,12 @@ impl IamPrincipal {
         // Key IDs and names are ASCII.
         let actor = format!("{} ({arn})", caller.access_key_id).chars().take(ACTOR_BYTES_MAX).collect();
         let role = grant.as_ref().and_then(|grant| OperatorRole::parse(&grant.role));
-        let team = if caller.is_function {
-            view.owner_of(Table::IamRole, &[&caller.role_name])
-        } else {
-            grant.map(|grant| grant.team).filter(|team| !team.is_empty())
+        let owner_id = match &grant {
+            Some(grant) => grants::team_id(view, grant),
+            None if caller.is_function => view.team_id(Grantee::Role(&caller.role_name).owner(view).name()),
+            None => OwnerId::platform(),
         };
-        let team_id = team.as_deref().map(|team| view.team_id(team));
-        Ok(Self { arn, user_id, account, actor, caller, role, team, team_id, holder })
+        Ok(Self { arn, user_id, account, actor, caller, role, owner: owner_id.named_owner(), owner_id, holder })
     }
 
     /// Checks that the access key has a grant and that the policies allow every action of the request. Returns the granted role.
@@ -139,9 +142,7 @@ impl IamPrincipal {
         if self.caller.actions.is_empty() {
             return Err(self.denied("because the request has no IAM action"));
         }
-        if let Some(team) = &self.team {
-            require_team(view, team)?;
-        }
+        require_team(view, &self.owner_id)?;
         Ok(role)
     }
 

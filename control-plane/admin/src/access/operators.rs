@@ -48,12 +48,11 @@ pub(crate) fn restrict(
         Role::Operator(_) if is_federated(&peer.actor) => federated,
         Role::Operator(role) if peer.actor != LOCAL => {
             look_up(view, &peer.actor, &peer.shown, now_ms).filter(|current| current.role >= role)?;
-            view.operator(&peer.actor).as_ref().and_then(Restriction::from_operator)
+            view.operator(&peer.actor).and_then(|operator| Restriction::from_operator(view, &operator))
         }
         Role::Operator(_) | Role::Control | Role::Data | Role::Anonymous => None,
     };
-    let team_id = if let Some(Restriction::Team(team)) = &restriction { Some(view.team_id(team)) } else { None };
-    Some(PeerPrincipal { peer, restriction, team_id })
+    Some(PeerPrincipal { peer, restriction })
 }
 
 /// Returns the operator named `actor` if the credential that it presented is still valid.

@@ -101,7 +101,7 @@ fn resource(path: &str, message: Option<&[u8]>) -> Resource {
         }
         Some(("Apis" | "Stages", _)) => &[Kind::RestApi],
         Some(("Keys", _)) => &[Kind::ApiKey, Kind::UsagePlanKey],
-        Some(("Usage", _)) => &[Kind::UsagePlan],
+        Some(("Usage" | "Callers", _)) => &[Kind::UsagePlan],
         Some(("VpcLinks", _)) => &[Kind::VpcLink],
         Some(("Functions" | "EventSources", _)) => &[Kind::Function],
         Some(("Iam", _)) => &[Kind::IamRole],

@@ -4,7 +4,7 @@ use std::ops::Deref;
 
 use http::Extensions;
 use sluice_identity::{OperatorRole, Peer, Role, TeamMembership};
-use sluice_model::owner::OwnerId;
+use sluice_model::owner::{Owner, OwnerId};
 
 use super::{
     iam::IamPrincipal,
@@ -28,8 +28,6 @@ pub(crate) enum Principal {
 pub(crate) struct PeerPrincipal {
     pub(crate) peer: Peer,
     pub(crate) restriction: Option<Restriction>,
-    /// The ID that the team of `restriction` had when the caller was authenticated.
-    pub(crate) team_id: Option<OwnerId>,
 }
 
 impl Deref for PeerPrincipal {
@@ -43,7 +41,7 @@ impl Deref for PeerPrincipal {
 impl From<Peer> for Principal {
     /// Returns an unrestricted caller. For a stored operator, use [`super::operators::restrict`].
     fn from(peer: Peer) -> Self {
-        Self::Peer(PeerPrincipal { peer, restriction: None, team_id: None })
+        Self::Peer(PeerPrincipal { peer, restriction: None })
     }
 }
 
@@ -55,7 +53,6 @@ impl Principal {
             None => Self::Peer(PeerPrincipal {
                 peer: extensions.get().cloned().unwrap_or_else(Peer::anonymous),
                 restriction: extensions.get().cloned(),
-                team_id: extensions.get().cloned(),
             }),
         }
     }
@@ -66,11 +63,8 @@ impl Principal {
             extensions.insert(TeamMembership::new(team));
         }
         match self {
-            Self::Peer(PeerPrincipal { peer, restriction, team_id }) => {
+            Self::Peer(PeerPrincipal { peer, restriction }) => {
                 extensions.insert(peer);
-                if let Some(team_id) = team_id {
-                    extensions.insert(team_id);
-                }
                 if let Some(restriction) = restriction {
                     extensions.insert(restriction);
                 }
@@ -90,19 +84,36 @@ impl Principal {
     /// Returns the team to which the caller is limited.
     pub(crate) fn team(&self) -> Option<&str> {
         match self {
-            Self::Peer(PeerPrincipal { restriction: Some(Restriction::Team(team)), .. }) => Some(team),
+            Self::Peer(PeerPrincipal { restriction: Some(Restriction::Team(team)), .. }) => {
+                Some(OwnerId::name_in(team.as_str()))
+            }
             Self::Peer(_) => None,
-            Self::Iam(principal) => principal.team.as_deref(),
+            Self::Iam(principal) => principal.owner.team(),
         }
+    }
+
+    /// Returns the caller's team, or else the platform.
+    pub(crate) fn owner(&self) -> Owner {
+        self.owner_id().named_owner()
+    }
+
+    /// Returns the ID of the caller's owner, which may no longer exist.
+    pub(crate) fn owner_id(&self) -> OwnerId {
+        match self {
+            Self::Peer(PeerPrincipal { restriction: Some(Restriction::Team(team)), .. }) => team.clone(),
+            Self::Peer(_) => OwnerId::platform(),
+            Self::Iam(principal) => principal.owner_id.clone(),
+        }
+    }
+
+    /// Returns whether the caller is a function's code. Unlike an operator, a function of the platform acts for no other owner.
+    pub(crate) fn is_function(&self) -> bool {
+        matches!(self, Self::Iam(principal) if principal.caller.is_function)
     }
 
     /// Returns the owner ID of the caller's team for an audit entry, or an empty string without a team.
     pub(crate) fn audited_team(&self) -> String {
-        let team_id = match self {
-            Self::Peer(peer) => &peer.team_id,
-            Self::Iam(principal) => &principal.team_id,
-        };
-        team_id.as_ref().map(OwnerId::to_string).unwrap_or_default()
+        self.team().map(|_| self.owner_id().to_string()).unwrap_or_default()
     }
 
     pub(crate) fn is_backup_only(&self) -> bool {

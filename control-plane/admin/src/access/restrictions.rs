@@ -3,6 +3,7 @@
 //! A restricted caller may use only the methods that are listed here, so a new method is denied by default.
 
 use sluice_identity::OperatorRole;
+use sluice_model::owner::{Owner, OwnerId, ReadScope};
 use sluice_plan::{
     StateView,
     error::{AdminError, Reason},
@@ -20,6 +21,7 @@ const MEMBER_METHODS: &[(&str, &[&str])] = &[
     ("Alarms", &["Describe", "DescribeHistory"]),
     ("Apis", &["DescribeRequest", "Diff", "Export", "Import", "ListRoutes", "MatchRoute", "TestMethod"]),
     ("Audit", &["List"]),
+    ("Callers", &["Erase"]),
     ("Cluster", &["Status"]),
     ("Config", &["Apply", "Change", "DryRun", "Export", "Get", "List"]),
     ("Console", &["GetCaller", "RenderTemplate", "Search"]),
@@ -46,19 +48,23 @@ const MEMBER_METHODS: &[(&str, &[&str])] = &[
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub(crate) enum Restriction {
     /// The caller sees and changes only this team's objects.
-    Team(String),
+    Team(OwnerId),
     /// The caller can only create backups.
     BackupOnly,
 }
 
 impl Restriction {
-    /// Returns the restriction for a stored team name, which is empty for no team.
-    pub(crate) fn from_team(team: &str) -> Option<Self> {
-        (!team.is_empty()).then(|| Self::Team(team.to_owned()))
+    /// Returns the restriction for a stored team name, which is empty for no team, and its stamp.
+    pub(crate) fn from_team(view: &StateView, team: &str, stamp: &str) -> Option<Self> {
+        (!team.is_empty()).then(|| Self::Team(view.stamped_owner(team, stamp)))
     }
 
-    pub(crate) fn from_operator(operator: &raft::Operator) -> Option<Self> {
-        if operator.role == BACKUP_ROLE { Some(Self::BackupOnly) } else { Self::from_team(&operator.team) }
+    pub(crate) fn from_operator(view: &StateView, operator: &raft::Operator) -> Option<Self> {
+        if operator.role == BACKUP_ROLE {
+            Some(Self::BackupOnly)
+        } else {
+            Self::from_team(view, &operator.team, &operator.team_id)
+        }
     }
 }
 
@@ -71,32 +77,41 @@ pub(crate) fn is_open_to_members(path: &str) -> bool {
     }
 }
 
-/// Returns a member's team.
+/// Returns the team of a caller's owner, or `None` for the platform.
 ///
 /// # Errors
-/// `Denied` if the team does not exist, as after a restore of an older backup.
-pub(crate) fn require_team(view: &StateView, team: &str) -> Result<Team, AdminError> {
-    view.team_settings(team).ok_or_else(|| {
-        let message =
-            format!("the caller's team {team} does not exist; ask an admin to run `sluice team create {team}`");
-        AdminError::new(Reason::Denied, message)
-    })
+/// `Denied` if no team has that ID, as after a restore of an older backup.
+pub(crate) fn require_team(view: &StateView, id: &OwnerId) -> Result<Option<Team>, AdminError> {
+    let owner = id.named_owner();
+    if view.has_owner(id) {
+        return Ok(owner.team().and_then(|name| view.team_settings(name)));
+    }
+    let message = format!(
+        "the caller's {owner} does not exist, or is a later team of the same name; ask an admin for access to an existing team"
+    );
+    Err(AdminError::new(Reason::Denied, message))
 }
 
-/// Validates the team of a new operator or grant. `team` is empty for no team.
+/// Returns whether a reader can list a member of the owner `id`. A team does not see the members of an earlier one of its name.
+pub(crate) fn is_listed(view: &StateView, reader: &ReadScope, id: &OwnerId) -> bool {
+    *reader == ReadScope::AllOwners || (reader.includes(&id.named_owner()) && view.has_owner(id))
+}
+
+/// Validates the team of a new operator or grant, and returns its stamp. `team` is empty for no team.
 ///
 /// # Errors
 /// `Invalid` if the team does not exist, or if `role` applies to the whole cluster.
-pub(crate) fn check_new_member(view: &StateView, team: &str, role: &str) -> Result<(), AdminError> {
+pub(crate) fn check_new_member(view: &StateView, team: &str, role: &str) -> Result<String, AdminError> {
     if team.is_empty() {
-        return Ok(());
+        return Ok(String::new());
     }
     if !matches!(OperatorRole::parse(role), Some(OperatorRole::Viewer | OperatorRole::Deployer)) {
         let message = format!("the role {role} applies to the whole cluster and cannot be limited to a team");
         return Err(AdminError::invalid("role", message, "use the role viewer or deployer"));
     }
     let missing = || AdminError::invalid("team", format!("team {team} does not exist"), "see `sluice team list`");
-    view.team_settings(team).map(drop).ok_or_else(missing)
+    view.team_settings(team).ok_or_else(missing)?;
+    Ok(view.owner_stamp(&Owner::from_name(team)))
 }
 
 #[cfg(test)]

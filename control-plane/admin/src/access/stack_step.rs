@@ -3,6 +3,7 @@
 use std::sync::{Mutex, OnceLock, PoisonError};
 
 use serde::{Deserialize, Serialize};
+use sluice_model::owner::Owner;
 use sluice_proto::raft::Table;
 
 /// The stack resource that created an object.
@@ -44,23 +45,19 @@ pub struct StackStep {
     /// The key of that row, or `None` if the step has to create it.
     pub(crate) key: Option<Vec<String>>,
     result: Mutex<Option<String>>,
-    /// The stack's team, which is set when the step is authorized.
-    pub(crate) team: OnceLock<Option<String>>,
+    /// The stack's owner, which is set when the step is authorized.
+    pub(crate) stack_owner: OnceLock<Owner>,
 }
 
 impl StackStep {
     /// Describes a step that can commit only while its stack's lease is `lease`.
     pub fn new(owner: StackOwner, lease: &str, table: Option<Table>, key: Option<Vec<String>>) -> Self {
-        Self { owner, lease: lease.to_owned(), table, key, result: Mutex::default(), team: OnceLock::new() }
+        Self { owner, lease: lease.to_owned(), table, key, result: Mutex::default(), stack_owner: OnceLock::new() }
     }
 
     /// Sets the text to store in the receipt. The caller must have encrypted it.
     pub fn set_result(&self, sealed: String) {
         *self.result.lock().unwrap_or_else(PoisonError::into_inner) = Some(sealed);
-    }
-
-    pub(crate) fn team(&self) -> Option<&str> {
-        self.team.get()?.as_deref()
     }
 
     pub(crate) fn receipt(&self, key: Vec<String>) -> StackReceipt {

@@ -14,10 +14,10 @@ use sluice_raft::Raft;
 use sluice_rpc::{
     admin::{
         alarms_server::AlarmsServer, apis_server::ApisServer, audit_server::AuditServer, backups_server::BackupsServer,
-        cluster_client::ClusterClient, cluster_server::ClusterServer, cluster_time_server::ClusterTimeServer,
-        config_server::ConfigServer, console_server::ConsoleServer, event_sources_server::EventSourcesServer,
-        fleet_server::FleetServer, functions_server::FunctionsServer, grants_server::GrantsServer,
-        iam_server::IamServer, keys_server::KeysServer, operators_server::OperatorsServer,
+        callers_server::CallersServer, cluster_client::ClusterClient, cluster_server::ClusterServer,
+        cluster_time_server::ClusterTimeServer, config_server::ConfigServer, console_server::ConsoleServer,
+        event_sources_server::EventSourcesServer, fleet_server::FleetServer, functions_server::FunctionsServer,
+        grants_server::GrantsServer, iam_server::IamServer, keys_server::KeysServer, operators_server::OperatorsServer,
         problems_server::ProblemsServer, stages_server::StagesServer, teams_server::TeamsServer,
         usage_server::UsageServer, vpc_links_server::VpcLinksServer,
     },
@@ -308,6 +308,7 @@ pub(crate) fn routes<R: Replica>(admin: &Admin<R>) -> Routes {
         .add_service(OperatorsServer::new(admin.clone()))
         .add_service(GrantsServer::new(admin.clone()))
         .add_service(AuditServer::new(admin.clone()))
+        .add_service(CallersServer::new(admin.clone()))
         .add_service(UsageServer::new(admin.clone()))
         .add_service(TeamsServer::new(admin.clone()))
         .add_service(VpcLinksServer::new(admin.clone()))

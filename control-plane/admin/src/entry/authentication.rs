@@ -12,6 +12,7 @@ use sluice_identity::{
     ConnectionPeer, OperatorRole, Peer, Proof, Role,
     roles::{self, Method},
 };
+use sluice_model::owner::OwnerId;
 use sluice_plan::{
     StateView,
     error::{AdminError, Reason},
@@ -94,7 +95,10 @@ impl<R: Replica> Authentication<R> {
             ClientCredential::OperatorCertificate(certificate) => Proof::Operator(certificate.clone()),
             ClientCredential::Federated { name, role } => Proof::Certificate(federated::peer(name, *role)),
             ClientCredential::FederatedMember { name, role, team } => {
-                request.extensions_mut().insert(Restriction::Team(team.clone()));
+                // A mapping to a name that no team can have must not make the user one of the platform.
+                let settings = self.admin.replica.view().team_settings(team);
+                let id = settings.as_ref().map_or_else(|| OwnerId::for_deleted_team(team), OwnerId::from_team);
+                request.extensions_mut().insert(Restriction::Team(id));
                 Proof::Certificate(federated::peer(name, OperatorRole::Deployer.min(*role)))
             }
             ClientCredential::None if is_plaintext() => Proof::Plaintext,
@@ -149,8 +153,8 @@ impl<R: Replica> PeerAdmission<R> {
         let found = restrict(&view, peer, request.extensions_mut().remove(), self.replica.now_ms());
         let principal = Principal::Peer(found.ok_or_else(|| invalid_credential(&actor))?);
         // Before `admit`, so that the audit trail names only teams that exist. Older releases cannot store the name.
-        if let Some(team) = principal.team() {
-            self.limiter.check(&require_team(&view, team)?)?;
+        if let Some(team) = require_team(&view, &principal.owner_id())? {
+            self.limiter.check(&team)?;
         }
         admit(&view, principal, request)
     }
@@ -162,6 +166,11 @@ fn admit(view: &StateView, principal: Principal, request: &mut Request<Body>) ->
         slot.get_or_init(|| principal.clone());
     }
     allow_method(view, &principal, request.uri().path())?;
+    if let Some(value) = request.headers_mut().remove(sluice_model::owner::ACTING_TEAM_METADATA) {
+        let team = String::from_utf8_lossy(value.as_bytes());
+        let path = request.uri().path().to_owned();
+        crate::access::acting_team::limit(view, &principal, &path, &team, request.extensions_mut())?;
+    }
     principal.insert_into(request.extensions_mut());
     Ok(())
 }

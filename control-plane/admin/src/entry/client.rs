@@ -26,7 +26,7 @@ use crate::{
 };
 
 /// The gRPC metadata keys passed on to the admin services. Other keys are dropped because they could spoof an identity.
-const ALLOWED_METADATA: [&str; 3] = ["content-type", "te", "grpc-timeout"];
+const ALLOWED_METADATA: [&str; 4] = ["content-type", "te", "grpc-timeout", sluice_model::owner::ACTING_TEAM_METADATA];
 /// The methods that can share a read barrier. They change no configuration and do not wait for a change.
 const PLAIN_READS: [&str; 2] = ["/sluice.admin.v1.Config/Get", "/sluice.admin.v1.Config/List"];
 

@@ -5,7 +5,10 @@
 use std::net::SocketAddr;
 
 use http::request::Parts;
-use sluice_model::ssm;
+use sluice_model::{
+    owner::{Owner, OwnerId},
+    ssm,
+};
 use sluice_plan::{StateView, document::read};
 use sluice_proto::{
     model::{Function, IamRole},
@@ -20,7 +23,7 @@ use crate::{
         grants::roles::{grant_id, role_of_version},
         iam::{IamPrincipal, unauthenticated},
     },
-    outside::{parameter_stacks, parameter_value},
+    outside::{Parameter, parameter_names, parameter_stacks},
 };
 
 impl EntryPoint {
@@ -51,7 +54,12 @@ impl StackSnapshot {
         self.read(parameter_stacks)
     }
 
-    /// Returns the parameters in `query.names` that belong to the function's owner.
+    /// Returns the names of all owners' SSM parameters. Only a lookup for an owner reveals one to a caller.
+    pub fn parameter_names(&self) -> Vec<String> {
+        self.read(|view| parameter_names(view, self.key()))
+    }
+
+    /// Returns the parameters in `query.names` that the function's owner has or shares.
     ///
     /// # Errors
     /// `PermissionDenied` unless the function's role may read them all. `InvalidArgument` if a name selects a version, or if the
@@ -59,7 +67,8 @@ impl StackSnapshot {
     pub fn read_parameters(&self, query: &ParameterQuery, address: SocketAddr) -> Result<Vec<StackParameter>, Status> {
         let function = query.function.clone().unwrap_or_default();
         self.read(|view| {
-            let (team, account) = (owner(view, &function)?, read::aws_account(view));
+            let owner = owner(view, &function)?;
+            let account = read::aws_account(view);
             let arn = |name: &str| {
                 format!(
                     "arn:{}:ssm:{}:{}:parameter/{}",
@@ -72,9 +81,10 @@ impl StackSnapshot {
             let mut found = Vec::new();
             for requested in &query.names {
                 let (name, has_selector) = ssm::parameter_name(requested);
-                let Some(value) = parameter_value(view, team.as_deref(), self.key(), name) else { continue };
+                let Some(parameter) = Parameter::find(view, &owner, name) else { continue };
+                let Some(value) = parameter.value(self.key()) else { continue };
                 if !matches!(query.operation.as_str(), "GetParameter" | "GetParameters" | "GetParametersByPath") {
-                    return Err(Status::invalid_argument(ssm::owned_by_stack(&query.operation, name)));
+                    return Err(Status::invalid_argument(parameter.rejection(&query.operation, name)));
                 }
                 if has_selector {
                     return Err(Status::invalid_argument(ssm::has_no_versions(name)));
@@ -103,18 +113,15 @@ impl StackSnapshot {
     }
 }
 
-/// Returns the function's team, if the function still has the role and the owner that the data node reports.
-fn owner(view: &StateView, function: &CallingFunction) -> Result<Option<String>, Status> {
+/// Returns the function's owner, if the function still has the role and the owner that the data node reports.
+fn owner(view: &StateView, function: &CallingFunction) -> Result<Owner, Status> {
     let CallingFunction { name, version, role_name, owner_id, .. } = function;
     let stored = read::by_id::<Function>(view, name);
-    let is_current = stored.is_some_and(|stored| role_of_version(&stored, version).unwrap_or_default() == role_name)
-        && view.owner_id(&view.owner(Table::Function, name)).is_some_and(|id| id.as_str() == owner_id);
-    if !is_current {
-        return Err(Status::permission_denied(format!(
-            "The function {name} was deleted, or has another role or owner"
-        )));
-    }
-    Ok(view.owner_of(Table::Function, &[name]))
+    let has_role = stored.is_some_and(|stored| role_of_version(&stored, version).unwrap_or_default() == role_name);
+    let reported = OwnerId::from_stamp(owner_id).filter(|id| view.has_owner(id)).map(|id| id.named_owner());
+    reported.filter(|owner| has_role && view.for_owner(owner.clone()).owns(Table::Function, name)).ok_or_else(|| {
+        Status::permission_denied(format!("The function {name} was deleted, or has another role or owner"))
+    })
 }
 
 /// Returns the function's role as the caller of `request`.
@@ -124,9 +131,10 @@ fn principal(
     request: IamCaller,
     address: SocketAddr,
 ) -> Result<IamPrincipal, Status> {
-    let (team, CallingFunction { name, role_name, region, .. }) = (owner(view, function)?, function);
-    let role = read::by_id::<IamRole>(view, role_name);
-    let role = role.filter(|_| view.owner_of(Table::IamRole, &[role_name]) == team).ok_or_else(|| {
+    let CallingFunction { name, role_name, region, .. } = function;
+    let own = view.for_owner(owner(view, function)?);
+    let role = read::by_id::<IamRole>(&own, role_name);
+    let role = role.filter(|_| own.owns(Table::IamRole, role_name)).ok_or_else(|| {
         Status::permission_denied(format!(
             "The function {name} has no IAM role in the cluster; create a role that allows the action, in the function's team, and \
              pass it to `sluice function set {name} --role`"

@@ -14,6 +14,7 @@ use std::{
 use http::{HeaderMap, Method, Uri};
 use prost::Message as _;
 use sluice_identity::{OperatorRole, Peer, Secret};
+use sluice_model::owner::{Owner, OwnerId};
 use sluice_model::{AwsAccount, level};
 use sluice_plan::{command::level::level_fits, document::read};
 use sluice_proto::{
@@ -204,7 +205,7 @@ impl IamIdentity {
     }
 
     fn within_call_rate(self) -> Result<Self, Status> {
-        if let Some(team) = self.team().and_then(|name| self.verifier.keys.team(name)) {
+        if let Some(team) = self.verifier.keys.team(&self.principal.owner_id) {
             self.verifier.limiter.check(&team)?;
         }
         Ok(self)
@@ -222,7 +223,7 @@ impl IamIdentity {
 
     /// Returns the team to which the access key's grant is limited.
     pub fn team(&self) -> Option<&str> {
-        self.principal.team.as_deref()
+        self.principal.owner.team()
     }
 
     /// Returns the cluster's account.
@@ -288,7 +289,10 @@ impl Verifier {
             method: MANAGEMENT_AUTHORIZE.to_owned(),
             rows,
             more_rows: 0,
-            team: principal.and_then(|iam| iam.team_id.as_ref()).map(ToString::to_string).unwrap_or_default(),
+            team: principal
+                .filter(|iam| iam.owner != Owner::Platform)
+                .map(|iam| iam.owner_id.to_string())
+                .unwrap_or_default(),
         };
         let outcome = DENIED.to_owned();
         self.recorder.take(AuditEntry {
@@ -313,7 +317,7 @@ pub(super) trait AccessKeys: Send + Sync {
 
     fn authorize(&self, caller: &mut IamCaller) -> Result<(), Status>;
 
-    fn team(&self, name: &str) -> Option<Team>;
+    fn team(&self, id: &OwnerId) -> Option<Team>;
 }
 
 #[tonic::async_trait]
@@ -376,7 +380,7 @@ impl<R: Replica> AccessKeys for Admin<R> {
         Ok(())
     }
 
-    fn team(&self, name: &str) -> Option<Team> {
-        self.replica.view().team_settings(name)
+    fn team(&self, id: &OwnerId) -> Option<Team> {
+        crate::access::restrictions::require_team(&self.replica.view(), id).ok()?
     }
 }

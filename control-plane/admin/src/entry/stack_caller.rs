@@ -10,11 +10,12 @@ use std::{
 
 use prost::Message as _;
 use sluice_identity::OperatorRole;
+use sluice_model::owner::ReadScope;
 use sluice_plan::{
     StateView,
     error::{AdminError, Reason},
 };
-use sluice_proto::raft::{AuditCall, AuditEntry, ForwardRequest, IamAction, IamTags, RowChange, Table};
+use sluice_proto::raft::{AuditCall, AuditEntry, ForwardRequest, IamAction, IamTags, RowChange};
 use tonic::Status;
 
 use super::stack_store::{StackSnapshot, StackStore};
@@ -77,7 +78,7 @@ impl StackStore {
         let address = identity.caller_address.parse().unwrap_or((Ipv4Addr::UNSPECIFIED, 0).into());
         let (credential, snapshot) = (StackCredential { identity: Arc::new(identity), step }, self.snapshot()?);
         let step = &credential.step;
-        step.team.get_or_init(|| snapshot.read(|view| view.owner_of(Table::Stack, &[&step.owner.stack])));
+        step.stack_owner.get_or_init(|| snapshot.stack_owner(&step.owner.stack));
         let caller = self.caller(snapshot.read(|view| credential.principal(view, snapshot.now_ms()))?, address);
         caller.reauthorize(&snapshot)?;
         caller.require_write()?;
@@ -93,7 +94,12 @@ impl StackCaller {
 
     /// Returns the team to which the caller is limited.
     pub fn team(&self) -> Option<&str> {
-        self.call.team()
+        self.call.principal.team().or_else(|| self.call.acting_owner.as_ref()?.team())
+    }
+
+    /// Returns the owners whose stacks the caller can list and read.
+    pub fn read_scope(&self) -> ReadScope {
+        self.call.read_scope()
     }
 
     /// Names another method in the audit entries, for a request that is not about a stack.
@@ -140,7 +146,7 @@ impl StackCaller {
         let Principal::Iam(principal) = &self.call.principal else { return Ok(()) };
         let main = principal.caller.actions.first().cloned().unwrap_or_default();
         let actions = [IamAction { resource: arn.to_owned(), ..main }];
-        self.audited(snapshot.read(|view| principal.check_actions(&view.unscoped(), &actions)))
+        self.audited(snapshot.read_unrestricted(|view| principal.check_actions(view, &actions)))
     }
 
     /// Checks an IAM action that the request needs besides its own.
@@ -150,7 +156,7 @@ impl StackCaller {
     pub fn check_action(&self, snapshot: &StackSnapshot, action: &str, arn: &str) -> Result<(), AdminError> {
         let Principal::Iam(principal) = &self.call.principal else { return Ok(()) };
         let actions = [IamAction { action: action.to_owned(), resource: arn.to_owned() }];
-        self.audited(snapshot.read(|view| principal.check_actions(&view.unscoped(), &actions)))
+        self.audited(snapshot.read_unrestricted(|view| principal.check_actions(view, &actions)))
     }
 
     /// Returns a state that includes everything committed before the call, as the caller's team sees it.
@@ -160,7 +166,7 @@ impl StackCaller {
     pub async fn snapshot(&self) -> Result<StackSnapshot, AdminError> {
         let snapshot = self.store.fresh_snapshot().await?;
         self.reauthorize(&snapshot)?;
-        Ok(snapshot.for_team(self.call.team()))
+        Ok(snapshot.for_reader(self.read_scope()))
     }
 
     /// Commits stack records, with `summary` in the audit trail.

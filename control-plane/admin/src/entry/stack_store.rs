@@ -6,7 +6,10 @@ use std::{
     time::{Duration, Instant},
 };
 
-use sluice_model::{CredentialKey, level};
+use sluice_model::{
+    CredentialKey, level,
+    owner::{Owner, ReadScope},
+};
 use sluice_plan::{
     StateView,
     command::{change, level::level_fits},
@@ -22,7 +25,7 @@ use sluice_proto::{
     raft::{RequestId, RowChange, RowRef, Stamp, Table},
 };
 use sluice_raft::StateChanges;
-use sluice_state::{Tables, View};
+use sluice_state::{OwnerView, Tables, View};
 
 use super::{EntryPoint, denial_recorder::Recorder};
 use crate::{
@@ -117,34 +120,73 @@ impl StackStore {
     }
 }
 
-/// A consistent view of the state.
+/// The rows that a snapshot's reads find.
+#[derive(Clone)]
+enum Scope {
+    Reader(ReadScope),
+    /// The objects that the stacks of this owner can name.
+    Stack(Owner),
+}
+
+/// A consistent view of the state. Cheap to clone.
+#[derive(Clone)]
 pub struct StackSnapshot {
     /// The lock only makes the view `Sync`.
-    view: Mutex<Box<View<dyn Tables + Send>>>,
-    team: Option<String>,
+    view: Arc<Mutex<Box<View<dyn Tables + Send>>>>,
+    scope: Scope,
     key: CredentialKey,
     now_ms: u64,
     is_in_vpc: bool,
 }
 
 impl StackSnapshot {
-    /// Reads rows. `read` must not read this snapshot again.
+    /// Reads rows. `read` must not read this snapshot or a clone of it again.
     pub fn read<T>(&self, read: impl FnOnce(&StateView<'_>) -> T) -> T {
+        self.read_unrestricted(|all| match &self.scope {
+            Scope::Reader(reader) => read(&all.for_reader(reader)),
+            // The platform's stack still reaches the resources that an admin has assigned to a team.
+            Scope::Stack(Owner::Platform) => read(&OwnerView::new(all)),
+            Scope::Stack(team) => read(&all.for_owner(team.clone())),
+        })
+    }
+
+    /// Reads the whole state, to authorize a caller or to maintain a stack's claims.
+    pub(super) fn read_unrestricted<T>(&self, read: impl FnOnce(&StateView<'_>) -> T) -> T {
         let view = self.view.lock().unwrap_or_else(PoisonError::into_inner);
         let tables: &dyn Tables = &view.0;
-        let all = View(tables);
-        read(&all.for_team(self.team()))
+        read(&View(tables))
+    }
+
+    /// Returns the same state as a stack of `owner` sees it.
+    #[must_use]
+    pub fn for_owner(self, owner: Owner) -> Self {
+        Self { scope: Scope::Stack(owner), ..self }
+    }
+
+    /// Returns the same state as a reader sees it.
+    #[must_use]
+    pub fn for_reader(self, reader: ReadScope) -> Self {
+        Self { scope: Scope::Reader(reader), ..self }
     }
 
     /// Returns the same state as `team` sees it.
     #[must_use]
+    #[deprecated(note = "`None` selects all owners; use `for_owner` or `for_reader`")]
     pub fn for_team(self, team: Option<&str>) -> Self {
-        Self { team: team.map(str::to_owned), ..self }
+        self.for_reader(team.map_or(ReadScope::AllOwners, |team| ReadScope::Owner(Owner::Team(team.into()))))
     }
 
     /// Returns the team to which reads are restricted.
     pub fn team(&self) -> Option<&str> {
-        self.team.as_deref()
+        match &self.scope {
+            Scope::Stack(owner) | Scope::Reader(ReadScope::Owner(owner)) => owner.team(),
+            Scope::Reader(_) => None,
+        }
+    }
+
+    /// Returns the owner of the stack with this key. A stack that is not stored counts as the platform's.
+    pub fn stack_owner(&self, stack: &str) -> Owner {
+        self.read(|view| view.owner(Table::Stack, stack))
     }
 
     /// Returns the change that gives a new stack to that team.
@@ -202,6 +244,14 @@ impl StackSnapshot {
     /// Returns the resource that created a row, if the row exists.
     pub fn owner(&self, table: Table, key: &[String]) -> Option<StackOwner> {
         self.read(|view| stack_rows::owner(view, &row(table, key.to_vec())).filter(|_| read::exists(view, table, key)))
+    }
+
+    /// Returns whether `object` is still the row that `resource` created, even if an admin has moved it to another owner.
+    pub fn is_created_by(&self, resource: &StackOwner, object: &RowRef) -> bool {
+        self.read_unrestricted(|view| {
+            read::exists(view, object.table(), &object.key)
+                && stack_rows::owner(view, object).as_ref() == Some(resource)
+        })
     }
 
     /// Returns the resource that created a document.
@@ -267,7 +317,8 @@ impl<R: Replica> Backend for Admin<R> {
         let key = self.tools.secrets.credentials(&view)?;
         let is_in_vpc = self.tools.is_in_vpc(&view);
         let view: Box<View<dyn Tables + Send>> = Box::new(view);
-        Ok(StackSnapshot { view: Mutex::new(view), team: None, key, now_ms: self.replica.now_ms(), is_in_vpc })
+        let scope = Scope::Reader(ReadScope::AllOwners);
+        Ok(StackSnapshot { view: Arc::new(Mutex::new(view)), scope, key, now_ms: self.replica.now_ms(), is_in_vpc })
     }
 
     async fn catch_up(&self) -> Result<(), AdminError> {

@@ -2,6 +2,7 @@
 
 use std::{future::Future, time::Instant};
 
+use sluice_model::owner::{Owner, ReadScope};
 use sluice_plan::error::{AdminError, Reason};
 use sluice_proto::raft::{
     Command, DrainReply, DrainRequest, ForwardReply, ForwardRequest, GetKeysReply, GetKeysRequest, KeepKeyReply,
@@ -12,7 +13,7 @@ use sluice_raft::{
     RewindError, RewindTo, SlowLink, StateChanges, VoterClockSkew,
 };
 use sluice_rpc::raft::peer_client::PeerClient;
-use sluice_state::{Rescope, TeamScope, View};
+use sluice_state::{Tables, TeamScope, View};
 use tonic::Status;
 
 use crate::node::clock;
@@ -59,18 +60,29 @@ pub(crate) struct Applied {
     pub(crate) log_index: u64,
 }
 
+/// The tables of a node's view, which can be restricted for a caller.
+pub(crate) trait ScopedTables: Tables + Sized {
+    fn read_view(self, reader: &ReadScope) -> View<Self>;
+    fn write_view(self, owner: Owner) -> View<Self>;
+}
+
+impl<T: Tables> ScopedTables for TeamScope<T> {
+    fn read_view(self, reader: &ReadScope) -> View<Self> {
+        View(self.with_reader(reader))
+    }
+
+    fn write_view(self, owner: Owner) -> View<Self> {
+        View(self.with_writer(owner))
+    }
+}
+
 /// A node's access to the replicated state.
 pub(crate) trait Replica: Clone + Send + Sync + 'static {
     /// The tables that views read.
-    type Tables: Rescope + Clone + Send + 'static;
+    type Tables: ScopedTables + Clone + Send + 'static;
 
     /// Returns a view of this node's current state.
     fn view(&self) -> View<Self::Tables>;
-
-    /// Returns this node's current state as `team` sees it.
-    fn team_view(&self, team: Option<&str>) -> View<Self::Tables> {
-        View(self.view().0.rescope(team))
-    }
 
     /// Returns the last log index applied to `view`, if its tables record one.
     fn applied_in(view: &View<Self::Tables>) -> Option<u64>;
@@ -205,7 +217,7 @@ impl Replica for Raft {
     type Tables = TeamScope<sluice_raft::StoreSnapshot>;
 
     fn view(&self) -> View<Self::Tables> {
-        View(TeamScope::new(Raft::view(self).0, None))
+        View(TeamScope::unfiltered(Raft::view(self).0))
     }
 
     fn applied_in(view: &View<Self::Tables>) -> Option<u64> {
@@ -303,7 +315,7 @@ impl Replica for Raft {
     }
 
     fn rewind(&self, to: RewindTo) -> Result<View<Self::Tables>, RewindError> {
-        Raft::rewind(self, to).map(|view| View(TeamScope::new(view.0, None)))
+        Raft::rewind(self, to).map(|view| View(TeamScope::unfiltered(view.0)))
     }
 
     fn disk_shortage(&self) -> Option<DiskShortage> {

@@ -55,7 +55,11 @@ impl BucketClient {
         let request = Request::builder().method(method).uri(uri::with_query(&path, &query)).body(());
         let (mut head, ()) = request.map_err(rejected)?.into_parts();
         let classification = classify("s3", &self.region, &mut head, Some(&body[..]))?;
-        let settings = RelaySettings { credential: Arc::clone(&self.credential), region: self.account_region.clone() };
+        let settings = RelaySettings {
+            credential: Arc::clone(&self.credential),
+            region: self.account_region.clone(),
+            network: None,
+        };
         let (mut head, signing) = destination::resolve(&settings, &self.region, &classification, &head)?;
         if head.method != Method::GET {
             head.headers.insert(CONTENT_LENGTH, body.len().into());
@@ -67,7 +71,14 @@ impl BucketClient {
         }
         let content_sha256 = hex::encode(digest(&SHA256, &body));
         let body = stream::iter([Ok::<_, std::io::Error>(body)]).boxed();
-        let request = OutgoingRequest { head, body, content_sha256, signing, account_region: settings.region };
+        let request = OutgoingRequest {
+            head,
+            body,
+            content_sha256,
+            signing,
+            account_region: settings.region,
+            network: settings.network,
+        };
         let response = self.shared.transport.send(request, CallPermit::Own).await?;
         if response.status().is_success() {
             return Ok(response);

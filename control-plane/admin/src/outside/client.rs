@@ -8,6 +8,7 @@ use http::{Method, Request, Response, header::CONTENT_LENGTH, request::Parts};
 use ring::digest::{SHA256, digest};
 use sluice_compile::Signing;
 use sluice_http_client::ByteStream;
+use sluice_model::{network::NetworkPolicy, owner::Owner};
 use sluice_plan::error::Reason;
 
 use super::{
@@ -37,7 +38,7 @@ pub enum OutsideBody {
     },
 }
 
-/// Calls outside services with the default credential, within the rights of one caller.
+/// Calls outside services within the rights of one caller, with the default credential of the owner that it acts for.
 #[derive(Clone)]
 pub struct OutsideClient {
     gate: Arc<dyn Gate>,
@@ -58,6 +59,7 @@ pub(super) struct OutgoingRequest {
     pub(super) content_sha256: String,
     pub(super) signing: Signing,
     pub(super) account_region: String,
+    pub(super) network: Option<Arc<NetworkPolicy>>,
 }
 
 /// Where an authorized request is served.
@@ -84,11 +86,21 @@ impl OutsideClient {
         self
     }
 
+    /// Makes a caller without a team act for `owner`.
+    #[must_use]
+    pub fn for_owner(mut self, owner: &Owner) -> Self {
+        Arc::make_mut(&mut self.call).acting_owner = Some(owner.clone());
+        self
+    }
+
     /// Limits the calls of a caller without a team to what `team` may do.
     #[must_use]
-    pub fn within(mut self, team: Option<&str>) -> Self {
-        Arc::make_mut(&mut self.call).acting_team = team.map(str::to_owned);
-        self
+    #[deprecated(note = "use `for_owner`")]
+    pub fn within(self, team: Option<&str>) -> Self {
+        match team {
+            Some(team) => self.for_owner(&Owner::from_name(team)),
+            None => self,
+        }
     }
 
     /// Sends `request` to the service with the signing name `service`, and returns its response, whatever the status.
@@ -110,7 +122,7 @@ impl OutsideClient {
         let prepared = tokio::task::spawn_blocking(move || client.prepare(&name, request)).await;
         let (route, audit) = prepared.map_err(|error| OutsideError::Unavailable(error.to_string()))??;
         let shared = self.gate.shared();
-        let permit = shared.transport.reserve(self.call.team(), service).await.inspect_err(|_| {
+        let permit = shared.transport.reserve(self.call.owner().team(), service).await.inspect_err(|_| {
             if let Some(observers) = shared.observers.get() {
                 observers.limit_reached.increment(1);
             }
@@ -232,7 +244,14 @@ impl OutsideClient {
                 (hex::encode(digest(&SHA256, &bytes)), stream::iter([Ok::<_, std::io::Error>(bytes)]).boxed())
             }
         };
-        Ok(Route::Outside(OutgoingRequest { head, body, content_sha256, signing, account_region: settings.region }))
+        Ok(Route::Outside(OutgoingRequest {
+            head,
+            body,
+            content_sha256,
+            signing,
+            account_region: settings.region,
+            network: settings.network,
+        }))
     }
 
     /// Writes the request's actions to `audit` as soon as they are known.

@@ -4,7 +4,7 @@ use std::sync::Arc;
 
 use http::{HeaderValue, Request, Uri, header, request::Parts};
 use sluice_compile::{CompiledCredential, Signing, aws_host};
-use sluice_model::aws_account::partition_of;
+use sluice_model::{aws_account::partition_of, network::NetworkPolicy};
 
 use super::{
     apis::{self, Api},
@@ -15,11 +15,13 @@ use super::{
 /// Marks a relayed request, so that no Sluice node relays it again.
 pub(super) const RELAYED: &str = "x-sluice-relayed";
 
-/// The cluster's settings for outside calls.
+/// One owner's settings for outside calls.
 pub(crate) struct RelaySettings {
     pub(super) credential: Arc<CompiledCredential>,
     /// The account's region.
     pub(super) region: String,
+    /// The limits of a team that has its own credential.
+    pub(super) network: Option<Arc<NetworkPolicy>>,
 }
 
 /// Returns the unsigned head to send for a request in `region`, and how to sign it.

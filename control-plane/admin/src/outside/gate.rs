@@ -11,7 +11,7 @@ use http::{Response, request::Parts};
 use sluice_compile::Credentials;
 use sluice_http_client::ByteStream;
 use sluice_identity::{LOCAL, Operator, OperatorRole, Peer, PresentedCredential};
-use sluice_model::ids::ACCOUNT_ID;
+use sluice_model::{ids::ACCOUNT_ID, network::NetworkPolicy, owner::Owner};
 use sluice_plan::{
     StateView,
     document::read,
@@ -159,7 +159,13 @@ pub(crate) struct NodeGate<R> {
 }
 
 impl<R: Replica> NodeGate<R> {
-    fn open_credential(&self, view: &StateView, name: &str, service: &str) -> Result<RelaySettings, OutsideError> {
+    fn open_credential(
+        &self,
+        view: &StateView,
+        owner: &Owner,
+        name: &str,
+        service: &str,
+    ) -> Result<RelaySettings, OutsideError> {
         let key = self.tools.secrets.credentials(view)?;
         let stored = view.get(Table::Credential, &[name]);
         let credentials = Credentials::of(stored.iter().map(|stored| &*stored.bytes), &key);
@@ -168,7 +174,11 @@ impl<R: Replica> NodeGate<R> {
                 "the service '{service}' needs the default credential; ask an admin to run `sluice credential create {name}`"
             ))
         })?;
-        Ok(RelaySettings { credential, region: read::aws_account(view).region().to_owned() })
+        // The account's credential is exempt, because `--allow-relay` grants its endpoints.
+        let team = owner.team().and_then(|team| view.team_settings(team));
+        let limited = team.filter(|team| team.default_credential.is_some());
+        let network = limited.map(|team| Arc::new(NetworkPolicy::from_team(&team)));
+        Ok(RelaySettings { credential, region: read::aws_account(view).region().to_owned(), network })
     }
 
     fn entry(&self, call: &Call, rows: &[String], outcome: &str) -> AuditEntry {
@@ -247,7 +257,8 @@ impl<R: Replica> Gate for NodeGate<R> {
             return Err(not_relayed("is not known; set the client's endpoint for it to the service's own URL"));
         }
         let view = self.replica.view();
-        if let Some(team) = call.team().filter(|team| !view.team_settings(team).unwrap_or_default().allow_relay()) {
+        let owner = call.owner();
+        if let Some(team) = owner.team().filter(|team| !view.team_settings(team).unwrap_or_default().allow_relay()) {
             return Err(not_relayed(&format!(
                 "is not relayed for team {team}; ask an admin to run `sluice team set {team} --allow-relay`"
             )));
@@ -256,16 +267,17 @@ impl<R: Replica> Gate for NodeGate<R> {
         let mut services = account.relay_services;
         // Only stacks call an outside CloudFormation, and they check `stack_resource_types`.
         let is_listed = service == "cloudformation" || services.iter().any(|listed| listed == "*" || listed == service);
-        let Some(name) = account.default_credential.as_deref().filter(|_| is_listed) else {
+        let default = read::default_credential_for(&view, &owner);
+        let Some(name) = default.as_deref().filter(|_| is_listed) else {
             services.extend((!is_listed).then(|| service.to_owned()));
-            let credential = if account.default_credential.is_none() { " --default-credential NAME" } else { "" };
+            let credential = if default.is_none() { " --default-credential NAME" } else { "" };
             return Err(not_relayed(&format!(
                 "is not relayed; ask an admin to run `sluice account set{credential} --relay-services '{}'`, or start \
                  `sluice dev --aws-endpoint URL`",
                 services.join(",")
             )));
         };
-        self.open_credential(&view, name, service)
+        self.open_credential(&view, &owner, name, service)
     }
 
     fn alarm_settings(&self, alarm: &str) -> Result<RelaySettings, OutsideError> {
@@ -274,11 +286,12 @@ impl<R: Replica> Gate for NodeGate<R> {
         if view.get(Table::Alarm, &[alarm]).is_none() {
             return Err(OutsideError::Denied("the alarm was deleted".to_owned()));
         }
+        let view: &StateView = &view;
         let owner = view.owner(Table::Alarm, alarm);
-        let name = topic_credential(&view, &owner).map_err(|command| {
+        let name = topic_credential(view, &owner).map_err(|command| {
             OutsideError::NotRelayed(format!("the alarm has no credential; ask an admin to run `{command}`"))
         })?;
-        self.open_credential(&view, &name, "sns")
+        self.open_credential(view, &owner, &name, "sns")
     }
 
     fn authorize(&self, call: &Call, region: &str, actions: &[OutsideAction]) -> Result<(), AdminError> {

@@ -20,7 +20,7 @@ mod transport;
 pub(crate) use self::{
     bucket::BucketClient,
     gate::{Gate, NodeGate, Outside, RELAY_METHOD},
-    staging::{parameter_stacks, parameter_value},
+    staging::{Parameter, orphaned_resources, parameter_names, parameter_stacks, upgrade as staging_upgrade},
 };
 pub use self::{
     client::{OutsideBody, OutsideClient},

@@ -49,7 +49,14 @@ impl TopicClient {
         head.headers.insert(CONTENT_LENGTH, body.len().into());
         let content_sha256 = hex::encode(digest(&SHA256, &body));
         let body = stream::iter([Ok::<_, std::io::Error>(body)]).boxed();
-        let request = OutgoingRequest { head, body, content_sha256, signing, account_region: settings.region };
+        let request = OutgoingRequest {
+            head,
+            body,
+            content_sha256,
+            signing,
+            account_region: settings.region,
+            network: settings.network,
+        };
         let response = self.0.shared().transport.send(request, CallPermit::Own).await?;
         let response = buffer("sns", response, DOCUMENT_BYTES_MAX).await?;
         let elements = xml::elements(response.body()).unwrap_or_default();

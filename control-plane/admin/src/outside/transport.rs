@@ -13,7 +13,7 @@ use futures_util::{StreamExt as _, stream};
 use http::{Request, Response};
 use rustls::{ClientConfig, RootCertStore};
 use sluice_compile::Signing;
-use sluice_http_client::{ByteStream, HttpClient};
+use sluice_http_client::{ByteStream, HttpClient, egress};
 use sluice_sign::{Signer, Unsigned};
 use tokio::{
     runtime::Handle,
@@ -43,6 +43,9 @@ const OWN_CALL_IDLE_TIMEOUT: Duration = Duration::from_secs(30);
 /// How long a failed call is reported as a problem, unless the service responds to another.
 const PROBLEM_FOR: Duration = Duration::from_secs(300);
 
+/// The time and reason of failures, by service and credential. Each credential has its own endpoints; the name is empty if it is unknown.
+type Failures = BTreeMap<(String, String), (Instant, String)>;
+
 /// The right to make one call.
 pub(super) enum CallPermit {
     /// A call in the shares of its team and of its service.
@@ -61,7 +64,7 @@ pub(super) struct Transport {
     pub(super) is_disabled: atomic::AtomicBool,
     permits: SharedPool<2>,
     /// The last failure of each service that has not responded since.
-    failures: Mutex<BTreeMap<String, (Instant, String)>>,
+    failures: Mutex<Failures>,
     /// Created by the first call, because loading the system's CA certificates is slow.
     clients: OnceCell<(HttpClient, Signer)>,
 }
@@ -78,7 +81,7 @@ impl Default for Transport {
 }
 
 impl Transport {
-    fn failures(&self) -> MutexGuard<'_, BTreeMap<String, (Instant, String)>> {
+    fn failures(&self) -> MutexGuard<'_, Failures> {
         let mut failures = self.failures.lock().unwrap_or_else(PoisonError::into_inner);
         failures.retain(|_, (at, _)| at.elapsed() < PROBLEM_FOR);
         failures
@@ -86,13 +89,17 @@ impl Transport {
 
     /// Records that a call got no response, and returns its error.
     pub(super) fn failed(&self, service: &str, message: String) -> OutsideError {
-        self.failures().insert(service.to_owned(), (Instant::now(), message.clone()));
+        self.failed_with(service, "", message)
+    }
+
+    fn failed_with(&self, service: &str, credential: &str, message: String) -> OutsideError {
+        self.failures().insert((service.to_owned(), credential.to_owned()), (Instant::now(), message.clone()));
         OutsideError::Unavailable(message)
     }
 
     /// Returns the services whose last call got no response, each with the reason.
-    pub(super) fn failing_services(&self) -> Vec<(String, String)> {
-        self.failures().iter().map(|(service, (_, reason))| (service.clone(), reason.clone())).collect()
+    pub(super) fn failing_services(&self) -> BTreeMap<String, String> {
+        self.failures().iter().map(|((service, _), (_, reason))| (service.clone(), reason.clone())).collect()
     }
 
     pub(super) async fn reserve(&self, team: Option<&str>, service: &str) -> Result<CallPermit, OutsideError> {
@@ -113,7 +120,7 @@ impl Transport {
         if self.is_disabled.load(atomic::Ordering::Relaxed) {
             return Err(rejected("a temporary node calls no outside service"));
         }
-        let OutgoingRequest { mut head, body, content_sha256, signing, account_region } = request;
+        let OutgoingRequest { mut head, body, content_sha256, signing, account_region, network } = request;
         let (http, signer) = self.clients.get_or_init(clients).await;
         // The first use of a credential selects the region of STS for all its refreshes, so a caller must not choose it.
         let home = Signing { region: account_region.into(), ..signing.clone() };
@@ -124,13 +131,16 @@ impl Transport {
         let (progress, idle_timeout) = (Arc::new(Notify::new()), permit.idle_timeout());
         let notifier = Arc::clone(&progress);
         let body = body.inspect(move |_| notifier.notify_one()).boxed();
-        let mut response = pin!(http.stream(Request::from_parts(head, body), CONNECT_TIMEOUT));
+        let mut response =
+            pin!(egress::restrict(network, http.stream(Request::from_parts(head, body), CONNECT_TIMEOUT)));
         let reason = loop {
             // Cancel safe: the response future outlives the loop.
             tokio::select! {
                 result = &mut response => match result {
                     Ok(response) => {
-                        self.failures().remove(&*signing.service);
+                        for credential in ["", &*signing.credential.name] {
+                            self.failures().remove(&(signing.service.to_string(), credential.to_owned()));
+                        }
                         return Ok(response.map(|body| with_timeouts(body, permit)));
                     }
                     Err(error) => break error.to_string(),
@@ -148,7 +158,7 @@ impl Transport {
         Err(if matches!(permit, CallPermit::Own) {
             OutsideError::Unavailable(message)
         } else {
-            self.failed(&signing.service, message)
+            self.failed_with(&signing.service, &signing.credential.name, message)
         })
     }
 }

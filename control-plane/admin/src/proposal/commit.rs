@@ -18,7 +18,7 @@ use sluice_plan::{
     team::{self, Author},
 };
 use sluice_proto::raft::{Outcome, RequestId, RowChange, Stamp, outcome};
-use sluice_state::{Rescope as _, View, entry_bytes_max};
+use sluice_state::{View, entry_bytes_max};
 
 use crate::{
     access::{account_rule, call::Call, grants},
@@ -201,7 +201,7 @@ where
     let plan_and_authorize = {
         let (call, stamp) = (call.clone(), stamp.clone());
         move || -> Result<Intent<P>, AdminError> {
-            let mut intent = plan(View(view.0.clone().rescope(call.team())), &stamp, attempt)?;
+            let mut intent = plan(call.writable(View(view.0.clone())), &stamp, attempt)?;
             stack_rows::extend(&view, call.stack_step.as_deref(), &mut intent.rows)?;
             enforce_teams(&view, tools.as_deref(), &call, &stamp, &mut intent)?;
             stack_parts::extend(&view, call.stack_step.as_deref(), &mut intent.rows)?;
@@ -227,8 +227,10 @@ pub(crate) fn enforce_teams<P>(
     stamp: &Stamp,
     intent: &mut Intent<P>,
 ) -> Result<(), AdminError> {
-    let author = match call.team() {
+    let owner = call.owner();
+    let author = match owner.team() {
         Some(team) => Author::Member(team),
+        None if call.is_developer => Author::Developer,
         None if call.stack_step.is_some() => Author::PlatformStack,
         // A dry run only reports what a change would do, so any role may compare a team's settings.
         None if call.principal.operator_role() == Some(OperatorRole::Admin) || stamp.request.is_none() => Author::Admin,

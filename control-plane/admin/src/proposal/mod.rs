@@ -8,6 +8,7 @@ pub(crate) mod leader_change;
 pub(crate) mod propose;
 pub(crate) mod stack_parts;
 pub(crate) mod stack_rows;
+pub(crate) mod stack_uses;
 pub(crate) mod summary;
 pub(crate) mod timeout;
 pub(crate) mod view;

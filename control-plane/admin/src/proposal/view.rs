@@ -3,7 +3,7 @@
 use std::time::Instant;
 
 use sluice_plan::error::{AdminError, Reason};
-use sluice_state::{Rescope as _, View};
+use sluice_state::View;
 
 use crate::{
     access::call::{Call, leave_by},
@@ -22,7 +22,7 @@ pub(crate) async fn fresh_view<R: Replica>(
     stale: bool,
 ) -> Result<View<R::Tables>, AdminError> {
     if stale {
-        return Ok(replica.team_view(call.team()));
+        return Ok(call.readable(replica.view()));
     }
     match &call.shared_barrier {
         Some(shared) if shared.is_reusable() => {}
@@ -34,7 +34,7 @@ pub(crate) async fn fresh_view<R: Replica>(
     }
     let view = replica.view();
     call.reauthorize(&view, replica.now_ms())?;
-    Ok(View(view.0.rescope(call.team())))
+    Ok(call.readable(view))
 }
 
 /// Waits until this node has applied everything committed before the call. Gives up at `deadline` or after [`LEADER_TIMEOUT`].

@@ -29,7 +29,7 @@ impl<R: Replica> console_server::Console for Admin<R> {
         let call = Call::from_request(&request);
         Ok(Response::new(GetCallerReply {
             role: call.principal.role_name().to_owned(),
-            team: call.team().unwrap_or_default().to_owned(),
+            team: call.owner().team().unwrap_or_default().to_owned(),
             name: call.actor,
             node_id: self.about.node_id.clone(),
             version: env!("CARGO_PKG_VERSION").to_owned(),
@@ -53,7 +53,7 @@ impl<R: Replica> console_server::Console for Admin<R> {
 /// Searches objects by name or ID. It filters `Config.List` results, so it reveals nothing that a list would hide.
 async fn search<R: Replica>(admin: &Admin<R>, call: &Call, message: SearchRequest) -> Result<ListReply, AdminError> {
     let SearchRequest { kind, parent, text, page_size, page_token, summary, team, with_last_use } = message;
-    if team.is_some() && call.team().is_some() {
+    if team.is_some() && !call.reads_all_owners() {
         return Err(AdminError::invalid("team", "a team's member cannot filter by team", ""));
     }
     let (size, text) = (read::page_size(page_size)?, text.to_lowercase());

@@ -63,7 +63,7 @@ impl Imports {
     pub(crate) async fn reserve_memory(&self, place: &mut Place, call: &Call, bytes: u64) -> Result<(), AdminError> {
         // Two imports that waited for more while holding some would deadlock.
         drop(std::mem::take(&mut place.memory));
-        place.memory = self.memory.reserve(call.team(), bytes, leave_by(call.deadline)).await?;
+        place.memory = self.memory.reserve(call.owner().team(), bytes, leave_by(call.deadline)).await?;
         Ok(())
     }
 }

@@ -71,6 +71,10 @@ pub(crate) fn put<D: Document>(document: D, expected_version: Option<u64>) -> Op
 
 /// Returns the operation that deletes a document.
 pub(crate) fn delete<D: Document>(ids: &[&str]) -> Operation {
-    let delete = Delete { target: Some(reference::<D>(ids)), expected_version: None };
+    delete_expecting::<D>(ids, None)
+}
+
+pub(super) fn delete_expecting<D: Document>(ids: &[&str], expected_version: Option<u64>) -> Operation {
+    let delete = Delete { target: Some(reference::<D>(ids)), expected_version };
     Operation { kind: Some(operation::Kind::Delete(delete)) }
 }

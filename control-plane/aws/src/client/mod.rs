@@ -160,6 +160,11 @@ impl AdminClient {
         self.change(vec![delete::<D>(ids)]).await.map(drop)
     }
 
+    /// Deletes a document, unless it has changed since `version`.
+    pub(crate) async fn delete_version<D: Document>(&self, ids: &[&str], version: u64) -> Result<()> {
+        self.change(vec![document::delete_expecting::<D>(ids, Some(version))]).await.map(drop)
+    }
+
     /// Stores a document whose ID the leader generates.
     pub(crate) async fn create_with<D: Document>(&self, document: D, warnings: Warnings) -> Result<D> {
         let options = Put { reject_warnings: warnings == Warnings::Reject, ..Put::default() };

@@ -88,7 +88,7 @@ impl FunctionCalls for FunctionCallService {
             Ok(Ok(snapshot)) => snapshot,
             _ => store.snapshot()?,
         };
-        let read = tokio::task::spawn_blocking(move || read_parameters(snapshot, request.into_inner(), address));
+        let read = tokio::task::spawn_blocking(move || read_parameters(&snapshot, request.into_inner(), address));
         let parameters = read.await.map_err(|error| Status::internal(error.to_string()))??;
         Ok(Response::new(ParameterReply { parameters }))
     }

@@ -97,8 +97,8 @@ impl ManagementApi {
         let Some(path) = input["Path"].as_str().map(str::to_owned) else { return Ok(ParametersBelowPath::default()) };
         let is_recursive = input["Recursive"].as_bool().unwrap_or_default();
         let snapshot = self.entry_point.stack_store().fresh_snapshot().await?;
-        let names = tokio::task::spawn_blocking(move || parameters_below(snapshot, &path, is_recursive)).await;
-        names.map_err(|error| Status::internal(error.to_string()))?.map(ParametersBelowPath::from)
+        let names = tokio::task::spawn_blocking(move || parameters_below(&snapshot, &path, is_recursive)).await;
+        names.map_err(|error| Status::internal(error.to_string())).map(ParametersBelowPath::from)
     }
 }
 

@@ -19,7 +19,7 @@ use super::{
     record::{Instance, Stack},
     resource_type::{Physical, StepError},
     runner::slots::{OutsideWait, OutsideWaits},
-    store::State,
+    store::{Records, State},
 };
 use crate::{
     client::AdminClient,
@@ -56,9 +56,19 @@ impl Engine {
         self.entry_point.stack_store()
     }
 
-    /// Returns this node's state. On the leader, it includes every change that a runner has committed.
-    pub(super) fn state(&self) -> Result<State> {
-        Ok(State(self.store().snapshot()?))
+    /// Returns this node's records of all stacks. On the leader, they include every change that a runner has committed.
+    pub(super) fn records(&self) -> Result<Records> {
+        Ok(Records::new(self.store().snapshot()?))
+    }
+
+    /// Returns this node's state, as the owner of a stack sees it.
+    pub(super) fn state(&self, stack_key: &str) -> Result<State> {
+        Ok(self.records()?.state_of(stack_key))
+    }
+
+    /// Like [`Self::state`], but includes everything that was committed before the call.
+    pub(super) async fn fresh_state(&self, stack_key: &str) -> Result<State> {
+        Ok(Records::new(self.store().fresh_snapshot().await?).state_of(stack_key))
     }
 }
 
@@ -88,7 +98,7 @@ impl Context {
         instance: &Instance,
         table: Option<Table>,
     ) -> Result<Self> {
-        let (state, owner) = (engine.state()?, instance.owner(stack));
+        let (state, owner) = (engine.state(&stack.key)?, instance.owner(stack));
         Ok(Self {
             engine: engine.clone(),
             stack: Arc::clone(stack),
@@ -100,6 +110,10 @@ impl Context {
             cluster_account: state.account(None),
             key: state.0.key().clone(),
         })
+    }
+
+    pub(super) fn state(&self) -> Result<State> {
+        self.engine.state(&self.stack.key)
     }
 
     /// Checks the IAM actions of an operation, and returns its call.
@@ -115,8 +129,8 @@ impl Context {
         operation: &str,
         body: &Bytes,
     ) -> Result<Option<ImportReservation>, StepError> {
-        let team = self.engine.state()?.team_of(&self.stack.key);
-        Ok(import_memory::reserve(self.engine.entry_point.import_memory(), team.as_deref(), operation, body).await?)
+        let owner = self.state()?.owner();
+        Ok(import_memory::reserve(self.engine.entry_point.import_memory(), owner.team(), operation, body).await?)
     }
 
     /// Checks one IAM action, and returns a client for direct access to documents.
@@ -147,9 +161,9 @@ impl Context {
 
     /// Confirms with a majority that this runner has not been replaced. Needed before an effect outside the cluster.
     pub(super) async fn confirm_lease(&self) -> Result<State> {
-        let snapshot = self.engine.store().fresh_snapshot().await?;
-        snapshot.renew_lease(&self.stack.key, &self.lease)?;
-        Ok(State(snapshot))
+        let state = self.engine.fresh_state(&self.stack.key).await?;
+        state.0.renew_lease(&self.stack.key, &self.lease)?;
+        Ok(state)
     }
 
     pub(crate) async fn read_object(
@@ -214,17 +228,17 @@ impl Context {
     }
 
     pub(crate) fn has_fourth_level(&self) -> bool {
-        self.engine.state().is_ok_and(|state| state.0.read(|view| view.level()) >= sluice_model::level::FOURTH)
+        self.state().is_ok_and(|state| state.0.read(|view| view.level()) >= sluice_model::level::FOURTH)
     }
 
     pub(crate) fn has_deployment(&self, api_id: &str, id: &str) -> bool {
-        self.engine.state().is_ok_and(|state| state.0.read(|view| view.deployment(api_id, id).is_some()))
+        self.state().is_ok_and(|state| state.0.read(|view| view.deployment(api_id, id).is_some()))
     }
 
     /// Returns whether a stage serves a deployment only because the automatic rollout of its successor was not promoted.
     pub(crate) fn is_rollout_baseline(&self, stage_key: [&str; 2], deployment_id: &str) -> bool {
         let key = stage_key.map(str::to_owned);
-        let stage = self.engine.state().ok().and_then(|state| state.0.read(|view| read::find::<Stage>(view, &key)));
+        let stage = self.state().ok().and_then(|state| state.0.read(|view| read::find::<Stage>(view, &key)));
         let rollout = stage.and_then(|found| found.document.rollout);
         rollout.is_some_and(|rollout| rollout.automatic() && rollout.baseline_deployment_id == deployment_id)
     }
@@ -232,14 +246,13 @@ impl Context {
     /// Returns whether the inline policy of a role or user is no longer the one that this resource added.
     pub(crate) fn is_inline_policy_lost(&self, table: Table, holder: String, name: &str) -> Result<bool> {
         let holder = sluice_proto::raft::RowRef { table: table.into(), key: vec![holder] };
-        Ok(self.engine.state()?.0.is_inline_policy_lost(&self.owner, &holder, name))
+        Ok(self.state()?.0.is_inline_policy_lost(&self.owner, &holder, name))
     }
 
     /// Returns whether this stack created a row.
     pub(crate) fn owns(&self, table: Table, key: &[&str]) -> bool {
         let key: Vec<_> = key.iter().map(|part| (*part).to_owned()).collect();
-        self.engine
-            .state()
+        self.state()
             .ok()
             .and_then(|state| state.0.owner(table, &key))
             .is_some_and(|owner| owner.stack == self.stack.key)

@@ -100,8 +100,14 @@ impl KnownValues {
     pub(super) fn mark_repeated_properties(&mut self, template: &Template) -> Result<()> {
         for resource in template.resources().iter().filter(|resource| !resource.attributes.is_empty()) {
             let marks = marks(template, resource, self)?;
+            // A function can return any property under any name. Most of its attributes are not secret, so they can still be names.
+            let inherited = if resources::custom::runs_function(&resource.resource_type) {
+                marks.at(section(resource)).min(Sensitivity::Masked)
+            } else {
+                Sensitivity::Public
+            };
             for name in &resource.attributes {
-                let sensitivity = marks.at(&format!("{}.{name}", section(resource)));
+                let sensitivity = marks.at(&format!("{}.{name}", section(resource))).max(inherited);
                 self.repeated_properties.insert((resource.logical_id.clone(), name.clone()), sensitivity);
             }
         }

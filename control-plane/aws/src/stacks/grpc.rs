@@ -1,7 +1,10 @@
 //! The `Stacks` admin service, for the CLI and the console.
 
 use sluice_admin::StackStore;
-use sluice_model::limits::{PAGE_SIZE_DEFAULT, PAGE_SIZE_MAX};
+use sluice_model::{
+    limits::{PAGE_SIZE_DEFAULT, PAGE_SIZE_MAX},
+    owner::NameUse,
+};
 use sluice_proto::admin::{
     DeleteStackReply, DeleteStackRequest, FindStackOwnerReply, FindStackOwnerRequest, GetStackReply, GetStackRequest,
     ListStackEventsReply, ListStackEventsRequest, ListStacksReply, ListStacksRequest, StackEvent, StackOutput,
@@ -13,7 +16,7 @@ use tonic::{Request, Response, Status, service::Routes};
 use super::{
     lifecycle::{self, Retained},
     record::{self, Stack},
-    store::State,
+    store::{Records, Target},
 };
 use crate::error::OperationError;
 
@@ -27,7 +30,7 @@ struct StackService(StackStore);
 #[tonic::async_trait]
 impl Stacks for StackService {
     async fn list(&self, request: Request<ListStacksRequest>) -> Result<Response<ListStacksReply>, Status> {
-        let mut stacks = State(self.0.caller_of(&request).snapshot().await?).stacks().map_err(status)?;
+        let mut stacks = Records::new(self.0.caller_of(&request).snapshot().await?).stacks().map_err(status)?;
         stacks.retain(|stack| stack.status != record::Status::DeleteComplete);
         stacks.sort_by(|a, b| a.name.cmp(&b.name));
         Ok(Response::new(ListStacksReply { stacks: stacks.iter().map(summary).collect() }))
@@ -35,7 +38,7 @@ impl Stacks for StackService {
 
     async fn get(&self, request: Request<GetStackRequest>) -> Result<Response<GetStackReply>, Status> {
         let (caller, name) = (self.0.caller_of(&request), &request.get_ref().stack);
-        let state = State(caller.snapshot().await?);
+        let state = Records::new(caller.snapshot().await?);
         let stack = state.find(&caller, name).map_err(status)?.ok_or_else(|| not_found(name))?;
         let parameters = stack.version.parameters.iter();
         let outputs = stack.outputs.iter().map(|output| StackOutput {
@@ -69,7 +72,7 @@ impl Stacks for StackService {
     ) -> Result<Response<ListStackEventsReply>, Status> {
         let caller = self.0.caller_of(&request);
         let ListStackEventsRequest { stack: name, page_size, page_token } = request.into_inner();
-        let state = State(caller.snapshot().await?);
+        let state = Records::new(caller.snapshot().await?);
         let stack = state.find(&caller, &name).map_err(status)?.ok_or_else(|| not_found(&name))?;
         let size = if page_size == 0 { PAGE_SIZE_DEFAULT } else { page_size.min(PAGE_SIZE_MAX) };
         let token = Some(page_token.as_str()).filter(|token| !token.is_empty());
@@ -91,8 +94,8 @@ impl Stacks for StackService {
         &self,
         request: Request<FindStackOwnerRequest>,
     ) -> Result<Response<FindStackOwnerReply>, Status> {
-        let state = State(self.0.caller_of(&request).snapshot().await?);
-        let owner = state.0.owner_of(&request.into_inner().r#ref.unwrap_or_default())?.unwrap_or_default();
+        let state = Records::new(self.0.caller_of(&request).snapshot().await?);
+        let owner = state.creator(&request.into_inner().r#ref.unwrap_or_default())?.unwrap_or_default();
         let stack = state.stack_by_key(&owner.stack).map_err(status)?;
         let reply = stack.map(|stack| FindStackOwnerReply {
             stack_id: stack.id,
@@ -103,11 +106,14 @@ impl Stacks for StackService {
     }
 
     async fn delete(&self, request: Request<DeleteStackRequest>) -> Result<Response<DeleteStackReply>, Status> {
-        let (caller, DeleteStackRequest { stack, retain_resources }) =
-            (self.0.caller_of(&request), request.into_inner());
+        let caller = self.0.caller_of(&request);
+        let DeleteStackRequest { stack, retain_resources, selected_by_name } = request.into_inner();
+        let target =
+            if selected_by_name { Target::ByName(&stack, NameUse::Edit) } else { Target::new(&stack, NameUse::Edit) };
         let retained = Retained::Named(retain_resources.into_iter().collect());
-        let stack_id = lifecycle::delete(&caller, &stack, retained, None).await.map_err(status)?;
-        Ok(Response::new(DeleteStackReply { stack_id: stack_id.ok_or_else(|| not_found(&stack))? }))
+        let deleted = lifecycle::delete(&caller, target, retained, None).await.map_err(status)?;
+        let (stack_id, warning) = deleted.ok_or_else(|| not_found(&stack))?;
+        Ok(Response::new(DeleteStackReply { stack_id, warning: warning.unwrap_or_default() }))
     }
 }
 

@@ -9,7 +9,7 @@ use super::{
     errors::{invalid, rejection},
     outputs,
     record::{OnFailure, Stack, StackOperation, Status, Version},
-    store::{LIVE, State, Transaction, stack_arn},
+    store::{LIVE, State, Target, Transaction, stack_arn},
 };
 use crate::error::{OperationError, Result};
 
@@ -38,7 +38,7 @@ pub(super) fn new_stack(state: &State, name: &str, region: Option<&str>) -> Resu
     if state.is_taken(name) {
         return Err(already_exists(name));
     }
-    let count = |group: &str| state.0.read(|view| view.unscoped().by_name(Table::Stack, group).len());
+    let count = |group: &str| state.0.read(|view| view.all_owners().count_by_name(Table::Stack, group));
     if LIVE.into_iter().map(count).sum::<usize>() >= STACKS_MAX {
         return Err(rejection(
             "LimitExceededException",
@@ -119,7 +119,10 @@ pub(super) fn start(
     };
     transaction.summary = format!("{verb} stack {}", stack.name);
     transaction.prune(stack, |change_set| stack.operation.change_set.as_ref() == Some(&change_set.id))?;
-    let reason = Some(USER_INITIATED.to_owned());
+    let reason = Some(match &transaction.warning {
+        Some(warning) => format!("{USER_INITIATED}. Warning: {warning}."),
+        None => USER_INITIATED.to_owned(),
+    });
     if may_have_runner {
         (stack.status, stack.reason, stack.lacks_event) = (status, reason, true);
         transaction.put_stack(stack);
@@ -163,18 +166,19 @@ pub(super) enum Retained {
     Failed,
 }
 
-/// Starts to delete a stack. Returns its ID, or `None` if it does not exist.
+/// Starts to delete a stack. Returns its ID and the request's warning, or `None` if it does not exist.
 pub(super) async fn delete(
     caller: &StackCaller,
-    name: &str,
+    target: Target<'_>,
     retained: Retained,
     token: Option<String>,
-) -> Result<Option<String>> {
-    Transaction::run(caller, |transaction| {
+) -> Result<Option<(String, Option<String>)>> {
+    let name = target.name_or_id();
+    Transaction::run(caller, target, |transaction| {
         let Some(mut stack) = transaction.state.find(caller, name)? else { return Ok(None) };
         let refusal = |condition: &str| Err(invalid(format!("Stack [{name}] cannot be deleted while {condition}")));
         match stack.status {
-            Status::DeleteInProgress | Status::DeleteComplete => return Ok(Some(stack.id)),
+            Status::DeleteInProgress | Status::DeleteComplete => return Ok(Some((stack.id, None))),
             _ if stack.termination_protection => return refusal("TerminationProtection is enabled"),
             _ if transaction.state.ancestors(&stack).iter().any(|one| one.termination_protection) => {
                 return refusal("TerminationProtection is enabled on its root stack");
@@ -196,7 +200,7 @@ pub(super) async fn delete(
         check_resources(&transaction.state, &stack, &skipped)?;
         let options = StackOperation { token: token.clone(), skipped, ..StackOperation::default() };
         start_deletion(transaction, caller, &mut stack, options)?;
-        Ok(Some(stack.id))
+        Ok(Some((stack.id, transaction.warning.take())))
     })
     .await
 }

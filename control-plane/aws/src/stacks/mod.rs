@@ -15,8 +15,7 @@
 //! | `evaluation`, `outputs` | evaluates a template against the existing resources |
 //! | `resources`, `outside` | the resource types |
 //! | `context`, `resource_type` | the interface of a resource type |
-//! | `teams` | the rules for team members |
-//! | `store`, `record` | the stored state |
+//! | `store`, `record` | the stored state, and each owner's view of it |
 
 mod api;
 mod context;
@@ -37,7 +36,6 @@ mod runner;
 mod secrets;
 mod store;
 mod tags;
-mod teams;
 
 pub use self::grpc::add_stacks_service;
 pub use self::runner::trial::{PLACEHOLDER, placeholder};

@@ -64,7 +64,7 @@ pub(super) fn evaluate<'a>(
 /// Checks that the stack can replace its outputs with `outputs`.
 pub(super) fn check_exports(state: &State, stack: &Stack, outputs: &[Output]) -> Result<()> {
     for (name, _) in changed_exports(&stack.outputs, outputs) {
-        let importers = state.importer_keys(name).into_iter().map(|key| state.name_for(stack, &key));
+        let importers = state.importer_keys(name).into_iter().map(|key| state.stack_name(&key));
         let importers = importers.collect::<Result<Vec<_>>>()?;
         if !importers.is_empty() {
             let remains = outputs.iter().any(|output| output.export_name.as_deref() == Some(name));
@@ -74,8 +74,8 @@ pub(super) fn check_exports(state: &State, stack: &Stack, outputs: &[Output]) ->
     }
     let mut names = BTreeSet::new();
     for name in outputs.iter().filter_map(|output| output.export_name.as_deref()) {
-        let other = state.export_of_any_team(name)?.filter(|export| export.stack_id != stack.id);
-        let other = other.map(|export| state.name_for(stack, export.stack_key())).transpose()?;
+        let other = state.exporter_key(name)?.filter(|key| *key != stack.key);
+        let other = other.map(|key| state.stack_name(&key)).transpose()?;
         if let Some(exporter) = other.or_else(|| (!names.insert(name)).then(|| stack.name.clone())) {
             return Err(invalid(format!("Export with name {name} is already exported by stack {exporter}")));
         }

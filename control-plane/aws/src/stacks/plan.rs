@@ -97,8 +97,8 @@ pub(super) async fn parse_template(bytes: impl AsRef<[u8]> + Send + 'static, dia
 pub(super) async fn plan(admin: &AdminClient, caller: &StackCaller, stack: &Stack, proposal: Proposal) -> Result<Plan> {
     let Proposal { text, dialect, document, parameters, inherited_secrets, allowed_types, mut version, nesting } =
         proposal;
-    let state = State::read_as(caller).await?.within(stack);
-    let client = admin.channel().outside().in_region(Some(&stack.region)).within(state.0.team());
+    let state = State::read_for(caller, stack).await?;
+    let client = admin.channel().outside().in_region(Some(&stack.region)).for_owner(&state.owner());
     let account = state.account(Some(&stack.region));
     drop(state);
     version.definition = uuid::Uuid::new_v4().to_string();
@@ -111,7 +111,7 @@ pub(super) async fn plan(admin: &AdminClient, caller: &StackCaller, stack: &Stac
         unknown::hide(&mut processed, &nesting.unknown);
         let inputs = evaluation::inputs(&processed, stack, &version, &account)?;
         version.stack_outputs = stack_outputs::read(caller, stack, &processed, inputs).await?;
-        let (gateway, state) = (Gateway::find(admin).await?, State::read_as(caller).await?.within(stack));
+        let (gateway, state) = (Gateway::find(admin).await?, State::read_for(caller, stack).await?);
         let mut preview = Preview::new(&client, &state, stack, version.secrets()).await?;
         preview.has_placeholders = !nesting.unknown.is_empty();
         let inherited = Version { resource_types: allowed_types.clone(), ..version.clone() };
@@ -279,7 +279,7 @@ fn check(
         outside::obstacles(state, resource).into_iter().for_each(|problem| report("", problem));
         // A resource that is deployed already must not block the updates of others.
         if deployed.as_ref().is_none_or(|old| old.processed["Resources"][id] != evaluation.document["Resources"][id]) {
-            for (path, problem) in unreachable_objects(state, evaluation, resource, functions) {
+            for (path, problem) in unreachable_objects(state, stack, evaluation, resource, functions) {
                 report(&format!(".Properties.{path}"), problem);
             }
         }
@@ -315,11 +315,12 @@ fn check(
 /// Returns the functions that an outside resource cannot invoke, or the layers that a function cannot get.
 fn unreachable_objects(
     state: &State,
+    stack: &Stack,
     evaluation: &Evaluation,
     resource: &Resource,
     functions: &OwnFunctions,
 ) -> BTreeSet<(String, String)> {
-    if let Some(problems) = resources::custom::provider::problems(state, evaluation, resource, functions) {
+    if let Some(problems) = resources::custom::provider::problems(state, stack, evaluation, resource, functions) {
         return problems;
     }
     if outside::is_created_outside(resource) {

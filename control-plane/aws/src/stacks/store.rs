@@ -3,19 +3,21 @@
 //! A request's transaction depends on the version of the stack's row, and a runner's on its lease. While a stack has a runner,
 //! requests write only the stack's row and change sets, so the two rarely conflict.
 
+mod owners;
 mod tree;
 
 use std::collections::{BTreeMap, BTreeSet};
 
 use bytes::Bytes;
 use serde::{Serialize, de::DeserializeOwned};
-use sluice_admin::{AdminError, Reason, STACK_ARTIFACTS, StackCaller, StackSnapshot};
+use sluice_admin::{AdminError, Reason, STACK_ARTIFACTS, StackCaller, StackOwner, StackSnapshot};
 use sluice_model::{AwsAccount, ids::ACCOUNT_ID, part::key_is_valid};
 use sluice_proto::{
-    model::Account,
+    model::{Account, Ref},
     raft::{DeleteRow, PutRow, RowChange, RowRef, Table, row_change},
 };
 
+pub(super) use self::owners::{State, Target};
 use super::{
     errors::{invalid, stack_not_found},
     record::{ChangeSet, Definition, Event, Export, Instance, STACK_TYPE, Stack, Status, key_of},
@@ -46,10 +48,14 @@ const ROWS_MAX: usize = 1_000_000;
 const LARGE_RECORD_BYTES: usize = 16 * 1024;
 pub(super) const CONFLICT_RETRIES_MAX: usize = 16;
 
-/// Typed reads of one snapshot.
-pub(super) struct State(pub(super) StackSnapshot);
+/// The stack records that a reader sees, which may be those of all owners. A template's names resolve only in a [`State`].
+pub(super) struct Records(StackSnapshot);
 
-impl State {
+impl Records {
+    pub(super) fn new(snapshot: StackSnapshot) -> Self {
+        Self(snapshot)
+    }
+
     pub(super) async fn read_as(caller: &StackCaller) -> Result<Self> {
         Ok(Self(caller.snapshot().await?))
     }
@@ -105,30 +111,26 @@ impl State {
 
     /// Returns whether a stack of any team has this name.
     pub(super) fn is_taken(&self, name: &str) -> bool {
-        self.0.read(|view| view.unscoped().by_unique(Table::Stack, &unique(name))).is_some()
+        self.0.read(|view| view.all_owners().is_taken(Table::Stack, &unique(name)))
     }
 
-    /// Finds a stack of any team by its name or ID.
-    pub(super) fn stack_of_any_team(&self, name: &str) -> Result<Option<Stack>> {
-        let key = match name.rsplit_once('/') {
-            Some((_, key)) => key.to_owned(),
-            None => {
-                self.0.read(|view| view.unscoped().by_unique(Table::Stack, &unique(name))).unwrap_or_default().concat()
-            }
-        };
-        let key = [key.as_str()];
-        let stored = key_is_valid(&key).then(|| self.0.read(|view| view.unscoped().get(Table::Stack, &key))).flatten();
-        let stack: Option<Stack> = stored.map(|stored| self.open(&stored.bytes)).transpose()?;
-        Ok(stack.filter(|stack| stack.name == name || stack.id == name))
+    /// Returns the resource that created a document.
+    pub(super) fn creator(&self, document: &Ref) -> Result<Option<StackOwner>, AdminError> {
+        self.0.owner_of(document)
     }
 
-    /// Finds a stack by its name or ID, and checks the request's IAM action on it. A deleted stack has no name.
-    pub(super) fn find(&self, caller: &StackCaller, name: &str) -> Result<Option<Stack>> {
+    /// Finds a stack by its name or ID. A deleted stack has no name.
+    fn stack(&self, name: &str) -> Result<Option<Stack>> {
         let key = match name.rsplit_once('/') {
             Some((_, key)) => key.to_owned(),
             None => self.0.read(|view| view.by_unique(Table::Stack, &unique(name))).unwrap_or_default().concat(),
         };
-        let stack = self.stack_by_key(&key)?.filter(|stack| stack.name == name || stack.id == name);
+        Ok(self.stack_by_key(&key)?.filter(|stack| stack.name == name || stack.id == name))
+    }
+
+    /// Finds a stack by its name or ID, and checks the request's IAM action on it.
+    pub(super) fn find(&self, caller: &StackCaller, name: &str) -> Result<Option<Stack>> {
+        let stack = self.stack(name)?;
         if let Some(stack) = &stack {
             caller.check_stack(&self.0, &stack_arn(&self.account(None), &stack.name, &stack.key))?;
         }
@@ -179,18 +181,23 @@ impl State {
         self.get(Table::StackRecord, &[&stack.key, DEFINITION, id])
     }
 
-    pub(super) fn export_of_any_team(&self, name: &str) -> Result<Option<Export>> {
+    /// Returns the key of the stack, of any owner, that has taken the name of an export.
+    pub(super) fn exporter_key(&self, name: &str) -> Result<Option<String>> {
+        Ok(self.export(name)?.map(|export| export.stack_key().to_owned()))
+    }
+
+    fn export(&self, name: &str) -> Result<Option<Export>> {
         self.get(Table::StackExport, &[&export_key(name)])
     }
 
     pub(super) fn exports(&self) -> Result<Vec<Export>> {
         let exports: Vec<Export> = self.list(Table::StackExport, &[])?;
-        Ok(exports.into_iter().filter(|export| self.is_visible(export)).collect())
+        Ok(exports.into_iter().filter(|export| self.may_read(export.stack_key())).collect())
     }
 
     /// Returns the keys of all teams' stacks that import an export.
     pub(super) fn importer_keys(&self, name: &str) -> Vec<String> {
-        let rows = self.0.read(|view| view.unscoped().refs_to(Table::StackExport, &[export_key(name)], ROWS_MAX));
+        let rows = self.0.read(|view| view.all_owners().refs_to(Table::StackExport, &[export_key(name)], ROWS_MAX));
         rows.into_iter().map(|(_, key)| key.concat()).collect()
     }
 
@@ -207,20 +214,27 @@ pub(super) struct Transaction {
     pub(super) rows: Vec<RowChange>,
     /// The request's description in the audit trail.
     pub(super) summary: String,
+    /// A warning for the stack's events, because CloudFormation's responses cannot carry one.
+    pub(super) warning: Option<String>,
     last_event: Option<u64>,
 }
 
 impl Transaction {
     pub(super) fn new(state: State) -> Self {
-        Self { state, rows: Vec::new(), summary: String::new(), last_event: None }
+        Self { state, rows: Vec::new(), summary: String::new(), warning: None, last_event: None }
     }
 
-    /// Builds and commits the transaction of a request. Starts again after a concurrent change.
-    pub(super) async fn run<T>(caller: &StackCaller, mut build: impl FnMut(&mut Self) -> Result<T>) -> Result<T> {
+    /// Builds and commits the transaction of a request, in the state of the target's owner. Starts again after a concurrent change.
+    pub(super) async fn run<T>(
+        caller: &StackCaller,
+        target: Target<'_>,
+        mut build: impl FnMut(&mut Self) -> Result<T>,
+    ) -> Result<T> {
         caller.require_write()?;
         let mut retries = 0;
         loop {
-            let mut transaction = Self::new(State::read_as(caller).await?);
+            let (state, warning) = Records::read_as(caller).await?.select(caller, target)?;
+            let mut transaction = Self { warning, ..Self::new(state) };
             let result = build(&mut transaction)?;
             if transaction.rows.is_empty() {
                 return Ok(result);
@@ -280,6 +294,23 @@ impl Transaction {
             stack.operation.identity.clear();
         }
         self.put_stack(stack);
+        self.add_stack_event(stack, reason)
+    }
+
+    /// Writes the row of a stack whose status does not change, and adds an event for the request's warning.
+    pub(super) fn put_edited_stack(&mut self, stack: &Stack) -> Result<()> {
+        self.put_stack(stack);
+        match self.warning.take() {
+            // An event of a running stack could get the same number as one of its runner.
+            Some(warning) if !stack.status.is_running() => {
+                self.add_stack_event(stack, Some(format!("Warning: {warning}.")))
+            }
+            _ => Ok(()),
+        }
+    }
+
+    fn add_stack_event(&mut self, stack: &Stack, reason: Option<String>) -> Result<()> {
+        let status = stack.status;
         let (logical_id, physical_id, resource_type) = (stack.name.clone(), stack.id.clone(), STACK_TYPE.to_owned());
         self.add_event(stack, Event { logical_id, physical_id, resource_type, status, reason, ..Event::default() })
     }

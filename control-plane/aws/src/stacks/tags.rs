@@ -8,7 +8,7 @@ use serde_json::Value;
 use sluice_admin::{AdminChannel, StackStore};
 use sluice_proto::model::{Kind, Ref};
 
-use super::store::State;
+use super::store::Records;
 use crate::operation::Output;
 
 /// API Gateway's objects: the name in their `Get` operations, their collection in an ARN, and the members that can have their ID.
@@ -35,10 +35,11 @@ pub(crate) fn add_stack_tags(
     let Some((member, objects)) = tagged_objects(operation, labels, response) else { return };
     // The handler's read has brought this node up to date.
     let Ok(snapshot) = store.snapshot() else { return };
-    let (state, mut stacks) = (State(snapshot.for_team(channel.stack_caller().team())), BTreeMap::new());
+    let records = Records::new(snapshot.for_reader(channel.stack_caller().read_scope()));
+    let mut stacks = BTreeMap::new();
     for (reference, object) in objects {
-        let Ok(Some(owner)) = state.0.owner_of(&reference) else { continue };
-        let stack = stacks.entry(owner.stack).or_insert_with_key(|key| state.stack_by_key(key).ok().flatten());
+        let Ok(Some(owner)) = records.creator(&reference) else { continue };
+        let stack = stacks.entry(owner.stack).or_insert_with_key(|key| records.stack_by_key(key).ok().flatten());
         let Some(stack) = stack else { continue };
         for (key, value) in [("logical-id", &owner.logical_id), ("stack-id", &stack.id), ("stack-name", &stack.name)] {
             object[member][format!("aws:cloudformation:{key}")] = value.as_str().into();

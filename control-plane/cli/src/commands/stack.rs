@@ -110,11 +110,16 @@ impl Delete {
             parent_id.split('/').nth(1).map(|parent| format!(" and is nested in {parent}")).unwrap_or_default();
         session.consent(self.consent, &format!("delete stack {name}, which has {resources}{parent}"))?;
         // With the ID, a retry cannot delete a newer stack of the same name.
-        let message = DeleteStackRequest { stack: stack_id.clone(), retain_resources: self.retain };
-        session
+        let selected_by_name = self.stack != stack_id;
+        let message = DeleteStackRequest { stack: stack_id.clone(), retain_resources: self.retain, selected_by_name };
+        let reply = session
             .client
             .call(session.timeout, message, async |channel, request| client(channel).delete(request).await)
             .await?;
+        if !reply.warning.is_empty() {
+            let warning = sluice_model::Diagnostic::warning("other-owner", "stack", reply.warning);
+            session.output.warnings(&[warning.into()]);
+        }
         let started = Instant::now();
         loop {
             let stack = read(session, &stack_id).await?.stack.unwrap_or_default();

@@ -32,8 +32,10 @@ pub(super) fn is_grant_id(id: &str) -> bool {
 /// Returns whether the role of `grant` is still the same one, with the same owner.
 pub(crate) fn is_current(view: &StateView, grant: &ManagementGrant) -> bool {
     let role = read::by_id::<IamRole>(view, &grant.function_role);
+    let owner_id = super::team_id(view, grant);
     role.is_some_and(|role| grant.key_fingerprint == role.role_id.unwrap_or_default())
-        && view.ownership(Table::IamRole, &grant.function_role).team == grant.team
+        && view.has_owner(&owner_id)
+        && view.for_owner(owner_id.named_owner()).owns(Table::IamRole, &grant.function_role)
 }
 
 /// Returns the name of the role with which a version of `function` runs. Any version that is not published counts as `$LATEST`.

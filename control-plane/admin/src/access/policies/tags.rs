@@ -5,6 +5,7 @@
 use std::collections::BTreeMap;
 
 use percent_encoding::percent_decode_str;
+use sluice_model::owner::{Owner, ReadScope};
 use sluice_model::{log_group::row_key, part::key_is_valid};
 use sluice_plan::{StateView, document::read};
 use sluice_proto::{
@@ -41,8 +42,10 @@ impl IamPrincipal {
 /// Returns the tags of a resource, or `None` if they cannot be determined. A missing resource has no tags, and neither has another team's.
 pub(super) fn resource_tags(view: &StateView, caller: &IamCaller, arn: &str) -> Option<IamTags> {
     caller.resource_tags.get(arn).cloned().or_else(|| {
-        let team = grants::find(view, &caller.access_key_id).map(|grant| grant.team).filter(|team| !team.is_empty());
-        Some(IamTags { values: read_tags(&view.for_team(team.as_deref()), arn)?, removed_keys: Vec::new() })
+        // A grant without a team reaches any owner's object by its ID, so its policies must see that object's tags.
+        let limited = grants::find(view, &caller.access_key_id).filter(|grant| !grant.team.is_empty());
+        let scope = limited.map_or(ReadScope::AllOwners, |grant| ReadScope::Owner(Owner::from_name(&grant.team)));
+        Some(IamTags { values: read_tags(&view.for_reader(&scope), arn)?, removed_keys: Vec::new() })
     })
 }
 

@@ -23,6 +23,7 @@ use tower::{Layer, Service};
 
 use crate::{
     access::{
+        acting_team::ActingTeam,
         call::{ForwardedRequestId, leave_by, request_id_at, timeout_of},
         forwarded,
         origin::Origin,
@@ -244,6 +245,7 @@ async fn forward<R: Replica>(
         request_id: request_id.to_vec().into(),
         caller_address: origin.address,
         taken_by: origin.taken_by,
+        acting_team: parts.extensions.get::<ActingTeam>().map(|team| team.0.clone()).unwrap_or_default(),
         ..forwarded::request_for(&Principal::from_extensions(&parts.extensions))
     };
     unless_replaced(replica, leader, replica.forward(leader, request, deadline)).await

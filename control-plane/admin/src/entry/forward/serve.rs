@@ -25,6 +25,7 @@ use tower::ServiceExt as _;
 
 use crate::{
     access::{
+        acting_team,
         call::{ForwardedRequestId, leave_by},
         forwarded,
         origin::Origin,
@@ -209,6 +210,9 @@ fn request_of(view: &StateView, call: ForwardRequest, now_ms: u64) -> Result<Req
     // gRPC allows eight digits: 27 hours in milliseconds.
     let timeout = format!("{}m", call.timeout_ms.min(99_999_999));
     headers.insert("grpc-timeout", HeaderValue::from_str(&timeout).expect("digits and a letter are a header value"));
+    if !call.acting_team.is_empty() {
+        acting_team::limit(view, &principal, &call.path, &call.acting_team, request.extensions_mut())?;
+    }
     principal.insert_into(request.extensions_mut());
     request.extensions_mut().insert(Origin {
         address: call.caller_address,

@@ -1,35 +1,39 @@
 //! Artifact staging: the buckets and parameters that SAM, the CDK and Serverless create for their deployments.
 //!
 //! Requests for them are classified, authorized and audited like outside calls, but served from the cluster's state. Only stacks
-//! create and delete the buckets and parameters. All teams share those of a bootstrap stack, but each has its own objects.
+//! create the buckets and parameters, and their owner can delete those that a stack has retained. All owners use those of a bootstrap
+//! stack, but each has its own objects.
 
 mod checksum;
 mod listing;
-mod owner;
+mod lookup;
+mod names;
 mod resources;
 mod response;
 mod s3;
 mod ssm;
 mod store;
+pub(crate) mod upgrade;
 mod upload;
 
 use http::{Response, request::Parts};
 use sluice_http_client::ByteStream;
+use sluice_model::owner::ReadScope;
 use sluice_plan::{StateView, error::AdminError};
 
 pub(super) use self::resources::apply;
-use self::store::Bucket;
-pub(crate) use self::{owner::parameter_stacks, resources::parameter_value};
+use self::{lookup::BucketEntry, store::Bucket};
+pub(crate) use self::{
+    lookup::{Parameter, orphaned_resources},
+    names::{parameter_names, parameter_stacks},
+};
 pub use self::{resources::StagingChange, ssm::ParametersBelowPath};
 use super::{client::OutsideBody, gate::NodeGate};
 use crate::{access::call::Call, node::replica::Replica};
 
 /// The staged resource that a request addresses.
 pub(crate) enum StagingTarget {
-    Bucket {
-        region: String,
-        is_shared: bool,
-    },
+    Bucket(BucketEntry),
     /// A copy from a staging bucket to an outside one.
     CopySource,
     Parameters(ssm::ParameterRequest),
@@ -43,14 +47,17 @@ pub(super) fn target(
     head: &Parts,
     body: &OutsideBody,
 ) -> Option<StagingTarget> {
+    let is_operator = call.stack_step.is_none() && !call.principal.is_function();
+    let scope = if is_operator { call.read_scope() } else { ReadScope::Owner(call.owner()) };
+    let bucket = |name: &str| BucketEntry::find(view, &scope, name);
     match (service, body) {
-        ("s3", _) => resources::bucket(view, call, head.uri.path().split('/').nth(1)?).or_else(|| {
+        ("s3", _) => bucket(head.uri.path().split('/').nth(1)?).map(StagingTarget::Bucket).or_else(|| {
             let source = head.headers.get("x-amz-copy-source")?.to_str().ok()?;
             let name = source.trim_start_matches('/').split(['/', '%']).next()?;
-            resources::bucket(view, call, name).map(|_| StagingTarget::CopySource)
+            bucket(name).map(|_| StagingTarget::CopySource)
         }),
         ("cloudcontrolapi" | "ssm", OutsideBody::Buffered(bytes)) => {
-            ssm::parse(view, call, head, bytes).map(StagingTarget::Parameters)
+            ssm::parse(view, &call.owner(), head, bytes).map(StagingTarget::Parameters)
         }
         _ => None,
     }
@@ -66,13 +73,12 @@ pub(super) async fn serve<R: Replica>(
 ) -> Result<Response<ByteStream>, AdminError> {
     let key = node.tools.secrets.credentials(&node.replica.view())?;
     Ok(match target {
-        StagingTarget::Parameters(request) => ssm::serve(&node.replica.view(), call, &key, request),
+        StagingTarget::Parameters(request) => ssm::serve(&node.replica, call, &key, request).await?,
         StagingTarget::CopySource => response::S3Error::unsupported("copies").into_response(),
-        StagingTarget::Bucket { region, is_shared } => {
+        StagingTarget::Bucket(entry) => {
             let name = head.uri.path().split('/').nth(1).unwrap_or_default();
-            let mut bucket = Bucket::new(node.replica.clone(), key, name, call);
-            bucket.is_shared = is_shared;
-            s3::serve(&bucket, &region, &head, body).await.unwrap_or_else(response::S3Error::into_response)
+            let bucket = Bucket::new(node.replica.clone(), key, name, entry, call);
+            s3::serve(&bucket, &head, body).await.unwrap_or_else(response::S3Error::into_response)
         }
     })
 }

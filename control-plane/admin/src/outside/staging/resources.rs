@@ -1,6 +1,11 @@
 //! The rows of staging buckets and parameters. A bucket's row holds its region, and a parameter's row its sealed value.
 
-use sluice_model::{CredentialKey, part::key_is_valid};
+use sluice_model::{
+    CredentialKey,
+    level::FIFTH,
+    owner::{NameUse, Owner, Selection},
+    staging::{BOOTSTRAP, indexed_name, is_bootstrap_parameter, legacy_origin, parameter_id},
+};
 use sluice_plan::{
     StateView,
     document::code::row_ref,
@@ -9,7 +14,7 @@ use sluice_plan::{
 };
 use sluice_proto::raft::{PutRow, RowChange, Table};
 
-use super::{StagingTarget, owner, store};
+use super::store;
 use crate::{
     access::{
         call::Call,
@@ -19,11 +24,16 @@ use crate::{
     outside::gate::NodeGate,
 };
 
-/// The CDK's parameters are never read from outside, where they would describe another bootstrap stack.
-pub(super) const CDK_PARAMETERS: &str = "/cdk-bootstrap/";
 /// The logical IDs of the buckets in the bootstrap stacks of SAM and the CDK.
 const BOOTSTRAP_BUCKETS: [&str; 2] = ["SamCliSourceBucket", "StagingBucket"];
 const VALUE_BYTES_MAX: usize = 8 << 10;
+
+/// The format of a row's indexed name; see [`sluice_model::staging`].
+#[derive(Clone, Copy, PartialEq, Eq)]
+enum RowFormat {
+    Legacy,
+    Current,
+}
 
 /// A stack's change of a staging bucket or a parameter.
 #[derive(Clone)]
@@ -71,28 +81,38 @@ impl StagingChange {
         )
     }
 
-    /// Returns the name of the resource's row. A member cannot take a name that other teams rely on.
-    fn row_name(&self, call: &Call) -> Result<String, AdminError> {
+    /// Returns the indexed name of the resource's row. A member cannot take a name that other teams rely on.
+    fn row_name(&self, call: &Call, format: RowFormat) -> Result<String, AdminError> {
+        let owner = call.owner();
         let resource = call.stack_step.as_ref().map(|step| step.owner.clone()).unwrap_or_default();
-        let is_bootstrap = match self {
-            Self::CreateBucket { name, .. } => {
-                if call.team().is_some() && !name.ends_with(&resource.instance.to_ascii_lowercase()) {
+        let name = match self {
+            Self::CreateBucket { name, .. } if owner != Owner::Platform => {
+                if !name.ends_with(&resource.instance.to_ascii_lowercase()) {
                     let message = "a team cannot choose the name of a staging bucket; omit BucketName";
                     return Err(AdminError::new(Reason::Denied, message));
                 }
-                BOOTSTRAP_BUCKETS.contains(&resource.logical_id.as_str())
+                name
             }
-            Self::PutParameter { name, .. } => {
-                let is_bootstrap = name.trim_start_matches('/').starts_with(&CDK_PARAMETERS[1..]);
-                if is_bootstrap && call.team().is_some() {
+            Self::CreateBucket { .. } if BOOTSTRAP_BUCKETS.contains(&resource.logical_id.as_str()) => {
+                return Ok(BOOTSTRAP.to_owned());
+            }
+            Self::PutParameter { name, .. } if is_bootstrap_parameter(name) => {
+                if owner != Owner::Platform {
                     let message = "all teams share the CDK's parameters; ask an admin to run `cdk bootstrap`";
                     return Err(AdminError::new(Reason::Denied, message));
                 }
-                is_bootstrap
+                if format == RowFormat::Legacy {
+                    return Ok(BOOTSTRAP.to_owned());
+                }
+                name
             }
-            Self::DeleteBucket { .. } | Self::DeleteParameter { .. } => false,
+            Self::CreateBucket { name, .. } | Self::PutParameter { name, .. } => name,
+            Self::DeleteBucket { name } | Self::DeleteParameter { name } => name,
         };
-        Ok(owner::row_name(call, is_bootstrap))
+        Ok(match format {
+            RowFormat::Legacy => format!("{} {}", resource.stack, owner.team().unwrap_or_default()),
+            RowFormat::Current => indexed_name(name),
+        })
     }
 
     fn plan(&self, view: &StateView, call: &Call, key: &CredentialKey) -> Result<RowChange, AdminError> {
@@ -114,11 +134,19 @@ impl StagingChange {
                 (Table::StagingParameter, parameter_id(name), format!("the parameter {name}"))
             }
         };
-        let (name, stored) = (self.row_name(call)?, view.get(table, &[&id]));
-        if stored.as_ref().is_some_and(|stored| !owner::may_manage(view, call, &stored.name)) {
-            return Err(AdminError::conflict(format!("{description} already exists outside the team")));
+        let stored = view.all_owners().get(table, &[&id]);
+        // Only the upgrade converts a legacy row, because it also records the owner.
+        let is_legacy = stored.as_ref().is_some_and(|stored| legacy_origin(table, &stored.name).is_some());
+        let format = if is_legacy || view.level() < FIFTH { RowFormat::Legacy } else { RowFormat::Current };
+        let name = self.row_name(call, format)?;
+        if stored.is_some() && matches!(view.selection(table, &id, NameUse::Definition), Selection::Denied(_)) {
+            return Err(AdminError::conflict(match call.owner() {
+                Owner::Platform => format!("{description} already exists in a team; see `sluice team objects --all`"),
+                _ => format!("{description} already exists outside the team"),
+            }));
         }
-        let (row, version) = (row_ref(table, &id), stored.map(|stored| stored.version));
+        let row = row_ref(table, &id);
+        let version = stored.map(|stored| stored.version);
         let document = match (self, version) {
             (Self::CreateBucket { .. } | Self::PutParameter { overwrite: false, .. }, Some(_)) => {
                 return Err(AdminError::conflict(format!("{description} already exists")));
@@ -129,7 +157,7 @@ impl StagingChange {
             }
             (Self::PutParameter { value, .. }, _) => key.seal_stack_data(value.as_bytes()),
             (_, None) => return Err(AdminError::not_found(format!("{description} does not exist"))),
-            _ if view.refs_to(table, &[&id], 1).is_empty() => return Ok(removal(row, version)),
+            _ if view.all_owners().refs_to(table, &[&id], 1).is_empty() => return Ok(removal(row, version)),
             _ => {
                 let message = format!("{description} is not empty; run `aws s3 rm --recursive s3://{id}`");
                 return Err(AdminError::new(Reason::Referenced, message));
@@ -149,25 +177,4 @@ pub(crate) async fn apply<R: Replica>(
     let key = node.tools.secrets.credentials(&node.replica.view())?;
     let caller = call.clone();
     store::commit_rows(&node.replica, call, move |view| Ok(vec![change.plan(view, &caller, &key)?])).await
-}
-
-pub(super) fn bucket(view: &StateView, call: &Call, name: &str) -> Option<StagingTarget> {
-    let stored = key_is_valid(&[name]).then(|| view.get(Table::StagingBucket, &[name]))??;
-    let (region, is_shared) = (String::from_utf8(stored.bytes.to_vec()).ok()?, stored.name == owner::SHARED);
-    (is_shared || owner::may_manage(view, call, &stored.name)).then_some(StagingTarget::Bucket { region, is_shared })
-}
-
-/// Returns the sealed value of a parameter that the members of `team` may read.
-pub(super) fn parameter(view: &StateView, team: Option<&str>, name: &str) -> Option<bytes::Bytes> {
-    let stored = view.get(Table::StagingParameter, &[parameter_id(name)])?;
-    owner::may_read_parameter(view, team, &stored.name).then_some(stored.bytes)
-}
-
-/// Returns the value of a parameter that the members of `team` may read.
-pub(crate) fn parameter_value(view: &StateView, team: Option<&str>, key: &CredentialKey, name: &str) -> Option<String> {
-    Some(String::from_utf8_lossy(&key.open_stack_data(&parameter(view, team, name)?)?).into_owned())
-}
-
-fn parameter_id(name: &str) -> String {
-    blake3::hash(name.trim_start_matches('/').as_bytes()).to_hex().to_string()
 }

@@ -8,9 +8,11 @@ use std::{
 
 use futures_util::{StreamExt as _, stream};
 use http::{Method, StatusCode, request::Parts};
+use sluice_plan::error::Reason;
 
 use super::{
     listing,
+    lookup::Access,
     response::{S3Error, S3Result, elements, empty, with_header, xml},
     store::{Bucket, object_id},
     upload,
@@ -30,9 +32,14 @@ const UNSUPPORTED_HEADERS: [&str; 6] = [
     "x-amz-write-offset-bytes",
 ];
 
-pub(super) async fn serve<R: Replica>(bucket: &Bucket<R>, region: &str, head: &Parts, body: OutsideBody) -> S3Result {
+pub(super) async fn serve<R: Replica>(bucket: &Bucket<R>, head: &Parts, body: OutsideBody) -> S3Result {
     let request = S3Request::parse(&head.uri.to_string()).map_err(|error| S3Error::invalid("InvalidRequest", error))?;
     check_supported(head, &request)?;
+    let is_read_only = matches!(bucket.entry.access, Access::Shared) && !bucket.entry.is_bootstrap;
+    if is_read_only && !head.method.is_safe() {
+        return Err(S3Error::new(StatusCode::FORBIDDEN, "AccessDenied", "Only its owner can change a shared bucket"));
+    }
+    let region = bucket.entry.region.as_str();
     let buffered = if let OutsideBody::Buffered(bytes) = &body { bytes.clone() } else { bytes::Bytes::new() };
     match (head.method.as_str(), request.key.as_str(), request.subresource.as_deref().unwrap_or_default()) {
         ("HEAD", "", "") => Ok(with_header(empty(StatusCode::OK), "x-amz-bucket-region", region)),
@@ -48,6 +55,7 @@ pub(super) async fn serve<R: Replica>(bucket: &Bucket<R>, region: &str, head: &P
             "The server side encryption configuration was not found",
         )),
         ("POST", "", "delete") => delete_objects(bucket, &buffered).await,
+        ("DELETE", "", "") => delete_bucket(bucket).await,
         (_, "", _) => Err(S3Error::unsupported("this operation; its stack manages the bucket")),
         ("GET" | "HEAD", key, "") => get_object(bucket, key, head),
         ("PUT", _, "") => upload::put_object(bucket, &request, head, body).await,
@@ -80,10 +88,35 @@ fn check_supported(head: &Parts, request: &S3Request) -> S3Result<()> {
     Ok(())
 }
 
+async fn delete_bucket<R: Replica>(bucket: &Bucket<R>) -> S3Result {
+    let Access::Retained(removal) = &bucket.entry.access else {
+        return Err(S3Error::unsupported("this operation; its stack manages the bucket"));
+    };
+    match bucket.commit((**removal).clone()).await {
+        Ok(()) => Ok(empty(StatusCode::NO_CONTENT)),
+        Err(error) if error.reason == Reason::Referenced => {
+            Err(S3Error::new(StatusCode::CONFLICT, "BucketNotEmpty", "The bucket you tried to delete is not empty"))
+        }
+        Err(error) => Err(error.into()),
+    }
+}
+
+/// The message does not depend on whether the platform has the key, because members can read it in their stack's events.
+fn no_such_key<R>(bucket: &Bucket<R>) -> S3Error {
+    let mut message = "The specified key does not exist.".to_owned();
+    if bucket.entry.is_bootstrap && bucket.is_on_behalf {
+        let owner = bucket.owner.named_owner();
+        message += &format!(
+            " A stack of {owner} reads only that team's artifacts. Upload them with a key of the team, such as one from `sluice iam \
+             grant create --user USER --role deployer --team {} --management-only`.",
+            owner.name()
+        );
+    }
+    S3Error::new(StatusCode::NOT_FOUND, "NoSuchKey", message)
+}
+
 fn get_object<R: Replica>(bucket: &Bucket<R>, key: &str, head: &Parts) -> S3Result {
-    let object = bucket.get(&object_id(key));
-    let object =
-        object.ok_or_else(|| S3Error::new(StatusCode::NOT_FOUND, "NoSuchKey", "The specified key does not exist."))?;
+    let object = bucket.get(&object_id(key)).ok_or_else(|| no_such_key(bucket))?;
     let (size, header) = (object.size(), |name: &str| head.headers.get(name).and_then(|value| value.to_str().ok()));
     if header("if-match").is_some_and(|etag| etag != "*" && etag.trim_matches('"') != object.etag.trim_matches('"')) {
         return Err(S3Error::new(StatusCode::PRECONDITION_FAILED, "PreconditionFailed", "The object has another ETag"));

@@ -1,24 +1,31 @@
-//! Serves reads of the parameters of stacks, and rejects other requests that name one.
+//! Serves reads of the parameters of stacks and deletions of retained ones, and rejects other requests that name one.
 
 use http::{Response, StatusCode, request::Parts};
 use serde_json::{Value, json};
 use sluice_http_client::ByteStream;
 use sluice_model::{
     CredentialKey,
+    owner::Owner,
     ssm::{has_no_versions, named_parameters, owned_by_stack, parameter_name},
+    staging::CDK_PARAMETERS,
 };
-use sluice_plan::StateView;
+use sluice_plan::{
+    StateView,
+    error::{AdminError, Reason},
+};
+use sluice_proto::raft::RowChange;
 
 use super::{
-    resources::{CDK_PARAMETERS, parameter, parameter_value},
+    lookup::{Access, Parameter},
     response::buffered,
+    store::commit_audited,
 };
-use crate::access::call::Call;
+use crate::{access::call::Call, node::replica::Replica};
 
-/// AWS's limit on the names of `GetParameters`.
+/// AWS's limit on the names of `GetParameters` and `DeleteParameters`.
 const NAMES_MAX: usize = 10;
 
-/// An extension of a `GetParametersByPath` request. Rows have only hashes of names, so the sender must find these in the stacks.
+/// An extension of a `GetParametersByPath` request.
 #[derive(Debug, Clone, Default)]
 #[non_exhaustive]
 pub struct ParametersBelowPath {
@@ -36,19 +43,22 @@ impl From<Vec<String>> for ParametersBelowPath {
 pub(crate) enum ParameterRequest {
     One(String),
     Several(Vec<String>),
+    Delete { rows: Vec<RowChange>, output: Value },
     Rejected(String),
 }
 
-/// Returns `None` if a request to SSM or Cloud Control covers no parameter of the cluster that the caller can see.
-pub(super) fn parse(view: &StateView, call: &Call, head: &Parts, body: &[u8]) -> Option<ParameterRequest> {
+/// Returns `None` if a request to SSM or Cloud Control covers no parameter of the cluster that `owner` can see.
+pub(super) fn parse(view: &StateView, owner: &Owner, head: &Parts, body: &[u8]) -> Option<ParameterRequest> {
     let (api, operation) = head.headers.get("x-amz-target")?.to_str().ok()?.split_once('.')?;
     let input: Value = serde_json::from_slice(body).ok()?;
-    let is_own = |name: &str| name.starts_with(CDK_PARAMETERS) || parameter(view, call.team(), name).is_some();
+    let find = |name: &str| Parameter::find(view, owner, name);
+    // The CDK's parameters are never read from outside, where they would describe another bootstrap stack.
+    let is_own = |name: &str| name.starts_with(CDK_PARAMETERS) || find(name).is_some();
     if api == "CloudApiService" && input["TypeName"] == "AWS::SSM::Parameter" {
         let desired: Value =
             serde_json::from_str(input["DesiredState"].as_str().unwrap_or_default()).unwrap_or_default();
         let name = input["Identifier"].as_str().or(desired["Name"].as_str())?;
-        return is_own(name).then(|| ParameterRequest::Rejected(owned_by_stack(operation, name)));
+        return is_own(name).then(|| rejection(find(name), operation, name));
     }
     if api != "AmazonSSM" {
         return None;
@@ -67,7 +77,7 @@ pub(super) fn parse(view: &StateView, call: &Call, head: &Parts, body: &[u8]) ->
     let requested = named_parameters(operation, &input).into_iter().map(parameter_name);
     let (own, others): (Vec<_>, Vec<_>) = requested.partition(|(name, _)| is_own(name));
     let &(first, _) = own.first()?;
-    if operation == "GetParameters" && own.len() > NAMES_MAX {
+    if matches!(operation, "GetParameters" | "DeleteParameters") && own.len() > NAMES_MAX {
         return Some(ParameterRequest::Rejected(format!("Names must have 1 to {NAMES_MAX} items")));
     }
     Some(match (operation, own.iter().find(|(_, has_selector)| *has_selector)) {
@@ -79,18 +89,47 @@ pub(super) fn parse(view: &StateView, call: &Call, head: &Parts, body: &[u8]) ->
         ("GetParameters", None) => ParameterRequest::Rejected(format!(
             "A stack owns the parameter {first}, but not every other one in the request. Read the parameters of stacks in a separate call"
         )),
-        _ => ParameterRequest::Rejected(owned_by_stack(operation, first)),
+        ("DeleteParameter" | "DeleteParameters", None) if others.is_empty() => {
+            deletion(view, owner, operation, &own.iter().map(|&(name, _)| name).collect::<Vec<_>>())
+        }
+        _ => rejection(find(first), operation, first),
     })
 }
 
-pub(super) fn serve(
-    view: &StateView,
+fn rejection(parameter: Option<Parameter>, operation: &str, name: &str) -> ParameterRequest {
+    ParameterRequest::Rejected(
+        parameter.map_or_else(|| owned_by_stack(operation, name), |found| found.rejection(operation, name)),
+    )
+}
+
+/// Plans to delete parameters, if all of them are retained ones of `owner`.
+fn deletion(view: &StateView, owner: &Owner, operation: &str, names: &[&str]) -> ParameterRequest {
+    let mut rows = Vec::new();
+    for name in names {
+        match Parameter::find(view, owner, name) {
+            Some(Parameter { access: Access::Retained(removal), .. }) => {
+                if !rows.contains(&*removal) {
+                    rows.push(*removal);
+                }
+            }
+            other => return rejection(other, operation, name),
+        }
+    }
+    let output = match operation {
+        "DeleteParameters" => json!({"DeletedParameters": names, "InvalidParameters": []}),
+        _ => json!({}),
+    };
+    ParameterRequest::Delete { rows, output }
+}
+
+pub(super) async fn serve<R: Replica>(
+    replica: &R,
     call: &Call,
     key: &CredentialKey,
     request: ParameterRequest,
-) -> Response<ByteStream> {
+) -> Result<Response<ByteStream>, AdminError> {
     let describe = |name: &str| {
-        let value = parameter_value(view, call.team(), key, name)?;
+        let value = Parameter::find(&replica.view(), &call.owner(), name)?.value(key)?;
         Some(json!({"Name": name, "Type": "String", "Value": value, "DataType": "text"}))
     };
     let error = |code: &str, message: String| (StatusCode::BAD_REQUEST, json!({"__type": code, "message": message}));
@@ -109,7 +148,14 @@ pub(super) fn serve(
             }
             (StatusCode::OK, json!({"Parameters": found, "InvalidParameters": missing}))
         }
+        ParameterRequest::Delete { rows, output } => match commit_audited(replica, &call.actor, rows).await {
+            Ok(()) => (StatusCode::OK, output),
+            Err(failure) if matches!(failure.reason, Reason::NotFound | Reason::VersionChanged) => {
+                error("ParameterNotFound", "Another request has deleted or changed the parameter".to_owned())
+            }
+            Err(failure) => return Err(failure),
+        },
         ParameterRequest::Rejected(message) => error("ValidationException", message),
     };
-    buffered(status, "application/x-amz-json-1.1", output.to_string())
+    Ok(buffered(status, "application/x-amz-json-1.1", output.to_string()))
 }

@@ -1,6 +1,6 @@
 //! Stores staged objects in the chunk rows of function code, so that an archive and its function share their storage.
 //!
-//! A row is an object, a multipart upload or one of its parts. Each write evicts the oldest rows of its team that no stack needs.
+//! A row is an object, a multipart upload or one of its parts. Each write evicts the oldest rows of its owner that no stack needs.
 
 use std::{
     collections::BTreeMap,
@@ -10,7 +10,13 @@ use std::{
 use bytes::Bytes;
 use serde::{Deserialize, Serialize};
 use sluice_identity::Peer;
-use sluice_model::{CredentialKey, limits::UNREFERENCED_MS_MAX, part::key_is_valid};
+use sluice_model::{
+    CredentialKey,
+    level::FIFTH,
+    limits::UNREFERENCED_MS_MAX,
+    owner::{OwnerId, ReadScope},
+    part::key_is_valid,
+};
 use sluice_plan::{
     StateView,
     command::{change, uploads::Uploads},
@@ -19,8 +25,10 @@ use sluice_plan::{
     planner::{put_row, removal},
 };
 use sluice_proto::raft::{PutRow, RequestId, RowChange, RowRef, Stamp, Table};
+use sluice_state::StoredDocument;
 use sluice_state::View;
 
+use super::lookup::BucketEntry;
 use crate::{
     access::{
         call::{Call, request_id_at},
@@ -60,6 +68,9 @@ pub(super) struct StagedObject {
     pub(super) chunks: Vec<Chunk>,
     /// The team that uploaded the row.
     pub(super) team: Option<String>,
+    /// Level 5. The owner ID of `team`.
+    #[serde(skip_serializing_if = "String::is_empty")]
+    pub(super) team_id: String,
 }
 
 #[derive(Debug, Clone, Serialize, Deserialize)]
@@ -71,6 +82,10 @@ pub(super) struct Chunk {
 }
 
 impl StagedObject {
+    pub(super) fn uploader(&self, view: &StateView) -> OwnerId {
+        view.stamped_owner(self.team.as_deref().unwrap_or_default(), &self.team_id)
+    }
+
     pub(super) fn size(&self) -> u64 {
         self.chunks.iter().map(|chunk| chunk.size).sum()
     }
@@ -87,65 +102,77 @@ pub(super) struct Bucket<R> {
     replica: R,
     key: CredentialKey,
     pub(super) name: String,
-    /// Whether each team has its own objects in the bucket.
-    pub(super) is_shared: bool,
+    pub(super) entry: BucketEntry,
     actor: String,
-    team: Option<String>,
-    /// If a caller without a team runs a team's stack: that team, whose artifacts a rollback needs.
-    stack_team: Option<String>,
+    /// The owner for whom the request reads and writes.
+    pub(super) owner: OwnerId,
+    /// Whether an operator without a team makes the request for a team's stack.
+    pub(super) is_on_behalf: bool,
 }
 
 impl<R: Replica> Bucket<R> {
-    pub(super) fn new(replica: R, key: CredentialKey, name: &str, call: &Call) -> Self {
-        let (actor, team) = (call.actor.clone(), call.principal.team().map(str::to_owned));
-        let stack_team = call.team().filter(|_| team.is_none()).map(str::to_owned);
-        Self { replica, key, name: name.to_owned(), is_shared: false, actor, team, stack_team }
+    pub(super) fn new(replica: R, key: CredentialKey, name: &str, entry: BucketEntry, call: &Call) -> Self {
+        let owner = replica.view().team_id(call.owner().name());
+        let is_on_behalf = call.owner() != call.principal.owner();
+        Self { replica, key, name: name.to_owned(), entry, actor: call.actor.clone(), owner, is_on_behalf }
     }
 
-    fn row_id(&self, team: Option<&str>, id: &str) -> String {
-        team.filter(|_| self.is_shared).map_or_else(|| id.to_owned(), |team| format!("{team}:{id}"))
+    /// The prefix only keeps owners' keys from colliding. A row's stamp decides who can read it.
+    fn row_id(&self, id: &str) -> String {
+        match self.owner.named_owner().team() {
+            Some(team) if self.entry.is_bootstrap => format!("{team}:{id}"),
+            _ => id.to_owned(),
+        }
     }
 
     fn row_ids(&self, ids: &[String]) -> Vec<String> {
-        ids.iter().map(|id| self.row_id(self.team.as_deref(), id)).collect()
+        ids.iter().map(|id| self.row_id(id)).collect()
+    }
+
+    /// An object belongs to its uploader in a bootstrap bucket, and otherwise to the bucket's owner.
+    fn can_read(&self, uploader: &OwnerId) -> bool {
+        !self.entry.is_bootstrap || *uploader == self.owner
     }
 
     pub(super) fn get(&self, id: &str) -> Option<StagedObject> {
-        let find = |team: Option<&str>| {
-            let key = [self.name.clone(), self.row_id(team, id)];
-            key_is_valid(&key).then(|| self.replica.view().get(Table::StagedObject, &key)).flatten()
-        };
-        let stored = find(self.team.as_deref()).or_else(|| find(Some(self.stack_team.as_deref()?)))?;
-        serde_json::from_slice(&stored.bytes).ok()
+        let view = self.replica.view();
+        let key = [self.name.clone(), self.row_id(id)];
+        let stored = key_is_valid(&key).then(|| view.get(Table::StagedObject, &key))??;
+        let object: StagedObject = serde_json::from_slice(&stored.bytes).ok()?;
+        self.can_read(&object.uploader(&view)).then_some(object)
     }
 
     /// Returns the caller's rows of the bucket, in the order of their IDs.
     pub(super) async fn rows(&self) -> Result<Vec<Summary>, AdminError> {
         let (view, name) = (self.replica.view(), self.name.clone());
-        let mut rows = run_blocking(move || scan(&view, &[name])).await?;
-        rows.retain(|row| !self.is_shared || row.team == self.team);
-        Ok(rows)
+        let rows = run_blocking(move || scan(&view, &[name])).await?;
+        Ok(rows.into_iter().filter(|(uploader, _)| self.can_read(uploader)).map(|(_, row)| row).collect())
     }
 
     /// Stores `object` under `id`, and deletes the rows `obsolete` in the same change.
     pub(super) async fn put(&self, id: String, object: StagedObject, obsolete: Vec<String>) -> Result<(), AdminError> {
-        let (id, obsolete, team) = (self.row_id(self.team.as_deref(), &id), self.row_ids(&obsolete), self.team.clone());
-        let object = StagedObject { modified_ms: self.replica.now_ms(), team: team.clone(), ..object };
+        let id = self.row_id(&id);
+        let obsolete = self.row_ids(&obsolete);
+        let owner = self.owner.clone();
+        let team = owner.named_owner().team().map(str::to_owned);
+        let has_stamp = team.is_some() && self.replica.view().level() >= FIFTH;
+        let team_id = if has_stamp { owner.to_string() } else { String::new() };
+        let object = StagedObject { modified_ms: self.replica.now_ms(), team, team_id, ..object };
         let mut refs: Vec<_> = object.chunks.iter().map(|chunk| row_ref(Table::CodeChunk, &chunk.digest)).collect();
         // A row that the bucket's owner cannot list does not prevent the deletion of the bucket.
-        let is_hidden = object.is_pending || (self.is_shared && team.is_some());
+        let is_hidden = object.is_pending || (self.entry.is_bootstrap && object.team.is_some());
         refs.extend((!is_hidden).then(|| row_ref(Table::StagingBucket, &self.name)));
         let (name, size) = (self.name.clone(), object.size());
         let document = serde_json::to_vec(&object).unwrap_or_default().into();
         let put = put_row(PutRow { row: Some(object_row(&name, &id)), document, refs, ..PutRow::default() });
         commit_rows(&self.replica, &self.call(), move |view| {
-            let mut others = scan(view, &[]);
-            others.retain(|row| row.bucket != name || (row.id != id && !obsolete.contains(&row.id)));
+            let mut rows = scan(view, &[]);
             // Any upload can evict the rows of a deleted team.
-            others.retain(|row| {
-                row.team == team || row.team.as_ref().is_some_and(|other| view.team_settings(other).is_none())
-            });
-            let pinned = artifacts_in_use(view);
+            rows.retain(|(uploader, _)| *uploader == owner || !view.has_owner(uploader));
+            let mut others: Vec<_> = rows.into_iter().map(|(_, row)| row).collect();
+            others.retain(|row| row.bucket != name || (row.id != id && !obsolete.contains(&row.id)));
+            // A bucket can move with its stack, so any owner's stack may need an upload.
+            let pinned = artifacts_in_use(&view.for_reader(&ReadScope::AllOwners));
             let evicted = evictions(others, size, |row| {
                 !row.is_pending && pinned.contains(&format!("{}/{}", row.bucket, row.key))
             })?;
@@ -170,9 +197,7 @@ impl<R: Replica> Bucket<R> {
         let digest = chunk_key(&data);
         let is_stored = is_referenced(&self.replica.view(), Table::CodeChunk, &digest);
         if !is_stored {
-            let call = self.call();
-            let command = change(call.stamp(self.replica.now_ms(), None), vec![put_row(chunk_row(&digest, data))]);
-            propose::anywhere(&self.replica, command, call.deadline).await?;
+            self.commit(put_row(chunk_row(&digest, data))).await?;
         }
         Ok(Chunk { digest, size, is_sealed })
     }
@@ -186,11 +211,25 @@ impl<R: Replica> Bucket<R> {
         read.await.ok()?
     }
 
+    pub(super) async fn commit(&self, row: RowChange) -> Result<(), AdminError> {
+        commit_audited(&self.replica, &self.actor, vec![row]).await
+    }
+
     /// Returns the context of one write. It has no origin, so it adds no second audit entry.
     fn call(&self) -> Call {
         let principal = Principal::from(Peer { actor: self.actor.clone(), ..Peer::anonymous() });
         Call::new(principal, Action::Write, Resource::Cluster, Instant::now() + WRITE_TIMEOUT)
     }
+}
+
+/// Commits the rows of a request that is already authorized and audited.
+pub(super) async fn commit_audited<R: Replica>(
+    replica: &R,
+    actor: &str,
+    rows: Vec<RowChange>,
+) -> Result<(), AdminError> {
+    let stamp = Stamp { actor: actor.to_owned(), time_ms: replica.now_ms(), ..Stamp::default() };
+    propose::anywhere(replica, change(stamp, rows), Instant::now() + WRITE_TIMEOUT).await.map(drop)
 }
 
 /// Commits the rows that `plan` returns, and plans again after a conflict.
@@ -225,7 +264,6 @@ pub(super) struct Summary {
     bucket: String,
     pub(super) id: String,
     version: u64,
-    team: Option<String>,
     pub(super) key: String,
     pub(super) is_pending: bool,
     pub(super) etag: String,
@@ -233,21 +271,27 @@ pub(super) struct Summary {
     pub(super) size: u64,
 }
 
-fn scan(view: &StateView, prefix: &[String]) -> Vec<Summary> {
-    let (mut rows, mut after) = (Vec::new(), None::<Vec<String>>);
-    loop {
-        let page = view.list(Table::StagedObject, prefix, after.as_deref(), PAGE_ROWS);
-        after = page.items.last().map(|(key, _)| key.clone());
-        for (key, stored) in page.items {
-            let [bucket, id] = <[String; 2]>::try_from(key).unwrap_or_default();
-            let object: StagedObject = serde_json::from_slice(&stored.bytes).unwrap_or_default();
-            let (size, StagedObject { key, is_pending, etag, modified_ms, team, .. }) = (object.size(), object);
-            rows.push(Summary { bucket, id, version: stored.version, team, key, is_pending, etag, modified_ms, size });
-        }
-        if !page.more {
-            return rows;
-        }
-    }
+/// Reads the rows below `prefix`, one page at a time.
+pub(super) fn stored_rows(view: &StateView, prefix: &[String]) -> impl Iterator<Item = (Vec<String>, StoredDocument)> {
+    let read = move |after: Option<&[String]>| view.list(Table::StagedObject, prefix, after, PAGE_ROWS);
+    let pages = std::iter::successors(Some(read(None)), move |page| {
+        let (last, _) = page.items.last().filter(|_| page.more)?;
+        Some(read(Some(last)))
+    });
+    pages.flat_map(|page| page.items)
+}
+
+/// Returns the rows below `prefix`, each with its uploader.
+fn scan(view: &StateView, prefix: &[String]) -> Vec<(OwnerId, Summary)> {
+    let rows = stored_rows(view, prefix).map(|(key, stored)| {
+        let [bucket, id] = <[String; 2]>::try_from(key).unwrap_or_default();
+        let object: StagedObject = serde_json::from_slice(&stored.bytes).unwrap_or_default();
+        let uploader = object.uploader(view);
+        let size = object.size();
+        let StagedObject { key, is_pending, etag, modified_ms, .. } = object;
+        (uploader, Summary { bucket, id, version: stored.version, key, is_pending, etag, modified_ms, size })
+    });
+    rows.collect()
 }
 
 #[derive(Clone, Copy)]

@@ -46,12 +46,11 @@ pub(super) async fn describe_request<R: Replica>(
     let mut retention = RetentionFilter::new(&view, admin.replica.clock_ms());
     reply.story = reply.story.filter(|story| retention.retains_record(story));
     reply.log_events.retain(|event| retention.retains_event(&event.function_name, event));
-    if let Some(team) = call.team() {
-        reply.story = reply.story.filter(|story| match story.owner_id.as_str() {
-            "" => view.ownership(Table::RestApi, &story.api_id).team == team,
-            owner_id => owner_id == view.team_id(team).as_str(),
-        });
-        reply.log_events.retain(|event| may_read(&view, call, &event.function_name, event));
+    reply.story = reply.story.filter(|story| may_read(&view, call, &story.owner_id, Table::RestApi, &story.api_id));
+    reply.log_events.retain(|event| may_read(&view, call, &event.owner_id, Table::Function, &event.function_name));
+    // The response has an owner only for an invocation.
+    if let Some(story) = reply.story.as_mut().filter(|story| story.function_name.is_empty()) {
+        story.owner_id.clear();
     }
     let recent = std::mem::take(&mut reply.log_events);
     let stored = stored.and_then(Result::ok).unwrap_or_default();

@@ -19,7 +19,10 @@ use crate::{
     access::call::Call,
     node::replica::Replica,
     proposal::view::fresh_view,
-    services::{admin::Admin, functions::log_retention::RetentionFilter},
+    services::{
+        admin::Admin,
+        functions::{log_retention::RetentionFilter, logs::readable_owner},
+    },
 };
 
 /// How long an unresponsive data node can delay the response.
@@ -46,12 +49,12 @@ async fn list<R: Replica>(
         return Err(AdminError::invalid("toMs", "the time range must end after its start", ""));
     }
     let api_ids = selected_apis(admin, &call, &filter.api_id).await?;
-    let owner_id = call.team().map(|team| admin.replica.view().team_id(team).to_string());
-    let function_owner_id = filter.api_id.is_empty().then(|| owner_id.unwrap_or_default());
+    let owner_id = readable_owner(&admin.replica.view(), &call).map(|id| id.to_string());
+    let function_owner_id = filter.api_id.is_empty().then(|| owner_id.clone().unwrap_or_default());
     let query = ErrorQuery {
-        api_owner_id: None,
         filter: Some(filter),
         function_owner_id,
+        api_owner_id: owner_id,
         all_apis: api_ids.is_none(),
         api_ids: api_ids.unwrap_or_default(),
     };
@@ -94,7 +97,8 @@ async fn selected_apis<R: Replica>(
     call: &Call,
     api_id: &str,
 ) -> Result<Option<Vec<String>>, AdminError> {
-    let Some(team) = call.team() else { return Ok((!api_id.is_empty()).then(|| vec![api_id.to_owned()])) };
+    let owner = call.owner();
+    let Some(team) = owner.team() else { return Ok((!api_id.is_empty()).then(|| vec![api_id.to_owned()])) };
     let view = fresh_view(&admin.replica, call, false).await?;
     if api_id.is_empty() {
         return Ok(Some(view.ids_of_team(team, Table::RestApi)));

@@ -33,7 +33,7 @@ use sluice_proto::{
     model::{Diagnostic, Kind, RestApi},
     raft::{ReplaceParts, RowChange, Stamp, Table, row_change},
 };
-use sluice_state::{Tables, View};
+use sluice_state::{OwnerView, Tables, View};
 use tokio::sync::mpsc;
 use tonic::Status;
 
@@ -160,6 +160,7 @@ pub(super) async fn import<R: Replica>(
             let mut ids = ids.clone();
             // The first id was the API's.
             ids.api(|_| false);
+            let view = OwnerView::for_row(&view, Table::RestApi, &[&parsed.api_id]);
             planned(&view, &tools, &parsed, stamp, attempt, &mut ids).map_err(|error| values.redact_error(error))
         }
     };
@@ -179,7 +180,7 @@ pub(super) async fn import<R: Replica>(
         }
         Done::Replayed(committed) => {
             barrier(&admin.replica, call.deadline).await?;
-            let contents = Contents::load(&admin.replica.team_view(call.team()), &parsed.api_id).unwrap_or_default();
+            let contents = Contents::load(&call.readable(admin.replica.view()), &parsed.api_id).unwrap_or_default();
             let revision = Some(admin.revision(committed.number));
             ImportResult { revision, ..result_of(&contents, parsed.warnings.clone()) }
         }
@@ -287,7 +288,7 @@ async fn prepare<R: Replica>(
     account: AwsAccount,
     place: import_limit::Place,
 ) -> Result<PreparedUpload, AdminError> {
-    let view = admin.replica.team_view(call.team());
+    let view = call.readable(admin.replica.view());
     let unpacked = run_blocking(move || -> Result<_, AdminError> {
         (upload.bytes, start.file_name) = inflated(upload.bytes, &start.file_name, IMPORT_BYTES_MAX)?;
         let file_memory = estimate::for_file(&upload.bytes, &start.file_name);
@@ -444,7 +445,8 @@ fn planned(
         let mut dry_run = DryRun::new(view, stamp);
         upload_commands(uploads.clone(), stamp).iter().try_for_each(|upload| dry_run.command(upload))?;
         dry_run.play(&rows)?;
-        let mut planner = Planner::new(dry_run.view(), tools, ids, stamp);
+        let imported = OwnerView::new(dry_run.view());
+        let mut planner = Planner::for_owner(&imported, tools, ids, stamp);
         let deployed = planner.auto_deploy(view, &[&rows[0]], &api_ids)?;
         rows.extend(deployed.rows);
         warnings.extend(deployed.warnings);

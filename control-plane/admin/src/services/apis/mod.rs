@@ -30,7 +30,7 @@ use tokio_stream::wrappers::ReceiverStream;
 use tonic::{Request, Response, Status, Streaming};
 
 pub(crate) use everywhere::ask_everywhere;
-pub(crate) use test_method::run_on_data_node;
+pub(crate) use test_method::{add_owner_rows, run_on_data_node, send_to_data_node};
 
 use crate::{access::call::Call, node::replica::Replica, services::admin::Admin};
 

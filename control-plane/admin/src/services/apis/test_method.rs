@@ -308,7 +308,21 @@ pub(crate) async fn run_on_data_node<R: Replica>(
     call: &Call,
     mut test: Test,
 ) -> Result<Tested, AdminError> {
-    teams::add_rows(&admin.replica.view(), call.team(), &mut test);
+    teams::add_rows(&admin.replica.view(), call.owner().team(), &mut test);
+    send_to_data_node(admin, call, test).await
+}
+
+/// Adds the owners that a test's objects have in `view`.
+pub(crate) fn add_owner_rows(view: &StateView, test: &mut Test) {
+    teams::add_rows(view, None, test);
+}
+
+/// Like [`run_on_data_node`], for a test that already has its owners.
+pub(crate) async fn send_to_data_node<R: Replica>(
+    admin: &Admin<R>,
+    call: &Call,
+    test: Test,
+) -> Result<Tested, AdminError> {
     let tested = anywhere(admin, call, test).await?;
     let lost = tested.diagnostics.iter().find(|problem| problem.code == Reason::OutcomeUnknown.code());
     match lost {

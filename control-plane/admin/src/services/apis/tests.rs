@@ -223,7 +223,14 @@ async fn an_import_that_meets_an_edit_is_planned_again() {
         let stamp = sluice_proto::raft::Stamp { actor: "other".into(), ..Default::default() };
         let edit = patch(Kind::RestApi, &[&edited], &[("replace", "description", "x")]);
         let mut ids = sluice_plan::document::ids::Ids::for_request("other", b"1");
-        let planned = sluice_plan::planner::plan(&view, tools, &mut ids, &stamp, &[edit]).unwrap();
+        let planned = sluice_plan::planner::plan_for_owner(
+            &sluice_state::OwnerView::new(&view),
+            tools,
+            &mut ids,
+            &stamp,
+            &[edit],
+        )
+        .unwrap();
         let rows = planned.into_iter().flat_map(|one| one.rows).collect();
         other.replica.apply(&sluice_plan::command::change(stamp, rows));
     });

@@ -39,7 +39,7 @@ pub(super) async fn list<R: Replica>(
     fresh_view(&admin.replica, call, message.stale).await?;
     // A scoped view has no audit trail.
     let view = admin.replica.view();
-    let caller_team = call.team().map(|team| view.team_id(team));
+    let caller_team = (!call.reads_all_owners()).then(|| view.team_id(call.owner().name()));
     let (stale, number) = (message.stale, view.number());
     let reply = run_blocking(move || page(&view, before.as_ref(), &Wanted::new(message, caller_team), size)).await?;
     Ok(admin.answer(stale, number, reply))

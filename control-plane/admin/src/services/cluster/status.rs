@@ -22,7 +22,7 @@ pub(super) async fn status<R: Replica>(
     call: &Call,
     asked: &StatusRequest,
 ) -> Result<Response<StatusReply>, AdminError> {
-    if asked.digest && call.team().is_some() {
+    if asked.digest && !call.reads_all_owners() {
         return Err(AdminError::new(
             Reason::Denied,
             "the digest covers all teams' objects; omit --digest, or ask an admin",
@@ -38,7 +38,7 @@ pub(super) async fn status<R: Replica>(
     let current = connected.iter().filter(|line| line.applied_number >= number).count();
     let (members, data_nodes_in_vpc) = (admin.members(&view), admin.tools.is_in_vpc(&view));
     // An empty status distinguishes a hidden schedule from a missing one.
-    let hidden = call.team().map(|_| sluice_proto::admin::BackupStatus::default());
+    let hidden = (!call.reads_all_owners()).then(sluice_proto::admin::BackupStatus::default);
     let backup = hidden.or_else(|| schedule::status(&view, admin.replica.clock_ms()));
     let state = if asked.digest { Some(digest::<R>(view).await?) } else { None };
     let reply = StatusReply {

@@ -5,14 +5,14 @@ use std::sync::Arc;
 use sluice_plan::{
     document::ids::Ids,
     error::AdminError,
-    files::{Files, Owner, SecretMode, plan_files, references},
+    files::{Files, Owner, SecretMode, plan_files_for_owner, references},
 };
 use sluice_proto::{
     admin::{ApplyReply, ApplyRequest, ObjectResult},
     model::Diagnostic,
     raft::Stamp,
 };
-use sluice_state::{Rescope as _, View};
+use sluice_state::{OwnerView, View};
 
 use crate::{
     access::{
@@ -50,10 +50,10 @@ pub(super) async fn apply<R: Replica>(
         let objects = objects.clone();
         run_blocking(move || estimate::for_objects(&objects)).await?
     };
-    let memory = admin.imports.memory.reserve(call.team(), bytes, leave_by(call.deadline)).await?;
+    let memory = admin.imports.memory.reserve(call.owner().team(), bytes, leave_by(call.deadline)).await?;
     let found = {
         let memory = memory.clone();
-        let (view, objects) = (admin.replica.team_view(call.team()), objects.clone());
+        let (view, objects) = (call.writable(admin.replica.view()), objects.clone());
         run_blocking(move || {
             let _memory = memory;
             objects.iter().flat_map(|object| references::in_object(&view, object)).collect()
@@ -65,7 +65,7 @@ pub(super) async fn apply<R: Replica>(
         let (tools, files) = (admin.tools.clone(), files);
         move |view: View<R::Tables>, stamp: &Stamp, _| -> Result<Intent<ApplyOutcome>, AdminError> {
             let _memory = &memory;
-            let planned = plan_files(&view, &tools, &mut ids.clone(), stamp, &files);
+            let planned = plan_files_for_owner(&OwnerView::new(&view), &tools, &mut ids.clone(), stamp, &files);
             let mut planned = planned.map_err(|error| files.references.redact_error(error))?;
             if files.references.has_secret() {
                 files.references.redact(&mut planned.warnings);
@@ -107,7 +107,7 @@ where
     let stamp = call.stamp(admin.replica.now_ms(), None);
     let (tools, caller) = (admin.tools.clone(), call.clone());
     let planned = run_blocking(move || -> Result<Intent<ApplyOutcome>, AdminError> {
-        let mut intent = plan(View(view.0.clone().rescope(caller.team())), &stamp, 0)?;
+        let mut intent = plan(caller.writable(View(view.0.clone())), &stamp, 0)?;
         enforce_teams(&view, Some(&*tools), &caller, &stamp, &mut intent)?;
         Ok(intent)
     });

@@ -16,7 +16,7 @@ use sluice_proto::{
     admin::{ChangeReply, ChangeRequest, Operation, Stored, operation},
     model::{Diagnostic, Kind, Revision, document},
 };
-use sluice_state::View;
+use sluice_state::{OwnerView, View};
 use tokio::{sync::OwnedMutexGuard, time::timeout_at};
 
 use crate::{
@@ -26,7 +26,11 @@ use crate::{
         commit::{Done, How, Intent, Place, Weight, commit_documents},
         propose::Committed,
     },
-    services::{admin::Admin, audit::attempted, config::replay::replayed},
+    services::{
+        admin::Admin,
+        audit::attempted,
+        config::replay::{omitted_values, replayed},
+    },
 };
 
 /// Changes with more operations than this are planned on a blocking thread.
@@ -57,7 +61,8 @@ pub(crate) async fn change<R: Replica>(
     let plan = {
         let (tools, operations, ids) = (admin.tools.clone(), operations.clone(), ids.clone());
         move |view: View<R::Tables>, stamp: &_, _| -> Result<Intent<ChangeOutcome>, AdminError> {
-            let planned = planner::plan(&view, &tools, &mut ids.clone(), stamp, &operations)?;
+            let planned =
+                planner::plan_for_owner(&OwnerView::new(&view), &tools, &mut ids.clone(), stamp, &operations)?;
             let (mut rows, mut results, mut warnings) = (Vec::new(), Vec::new(), Vec::new());
             for one in planned {
                 rows.extend(one.rows);
@@ -83,9 +88,11 @@ pub(crate) async fn change<R: Replica>(
         Done::Replayed(committed) => {
             // The view of a new leader may be older than the outcome that the log just gave it.
             crate::proposal::view::barrier(&admin.replica, call.deadline).await?;
-            let results = replayed(&admin.replica.team_view(call.team()), &admin.tools, ids, &operations);
+            let results =
+                replayed(&call.readable(admin.replica.view()), &admin.tools, ids, &operations, committed.version);
+            let diagnostics = omitted_values(&operations, &results);
             let revision: Revision = admin.revision(committed.number);
-            Ok(ChangeReply { revision: Some(revision), results, diagnostics: Vec::new() })
+            Ok(ChangeReply { revision: Some(revision), results, diagnostics })
         }
     }
 }

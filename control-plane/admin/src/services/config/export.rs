@@ -51,7 +51,7 @@ fn page(
     after: Option<Vec<String>>,
     size: usize,
 ) -> Result<ExportReply, AdminError> {
-    let is_selected = |id: &str| team != PLATFORM || view.owner_of(kind.table, &[id]).is_none();
+    let is_selected = |id: &str| team != PLATFORM || view.owns(kind.table, id);
     if let Some(name) = name {
         let id = one(view, kind.name, kind.table, &name)?;
         if !is_selected(&id) {
@@ -83,7 +83,7 @@ fn one(view: &StateView, kind: &str, table: Table, name: &str) -> Result<String,
     let mut ids = read::ids_by_name(view, table, name);
     ids.retain(|id| is_of_kind(id));
     // As in a file, the caller's own object hides those of other owners.
-    let is_own = |id: &String| view.owner_of(table, &[id]).as_deref() == view.team();
+    let is_own = |id: &String| view.owns(table, id);
     if ids.iter().any(is_own) {
         ids.retain(is_own);
     }

@@ -1,7 +1,11 @@
 //! `Config.Get`: one document.
 
 use sluice_identity::OperatorRole;
-use sluice_model::limits::USAGE_DAYS_MAX;
+use sluice_model::{
+    limits::USAGE_DAYS_MAX,
+    owner::{NameUse, Selection},
+    team::owning_object,
+};
 use sluice_plan::{
     document::{read, resource_kind::ResourceKind as _},
     error::AdminError,
@@ -41,8 +45,8 @@ pub(super) async fn get<R: Replica>(
         call.require(OperatorRole::Deployer, "the backend credentials of an integration")?;
     } else if message.show_value {
         // A team has no admin, and Terraform reads the values of its keys.
-        let least =
-            if call.team().is_some() && kind == Kind::ApiKey { OperatorRole::Deployer } else { OperatorRole::Admin };
+        let is_member = call.acting_owner.is_none() && call.owner().team().is_some();
+        let least = if is_member && kind == Kind::ApiKey { OperatorRole::Deployer } else { OperatorRole::Admin };
         call.require(least, "the value of an API key")?;
     }
     let view = fresh_view(&admin.replica, call, message.stale).await?;
@@ -90,13 +94,24 @@ pub(super) async fn get<R: Replica>(
     }
     let methods = methods::of_resources(&view, std::slice::from_ref(&stored), method_detail);
     let team = super::summary::owning_team(&view, layout.table, &name.ids).unwrap_or_default();
+    let protected_name = owning_object(layout.table, &name.ids)
+        .is_some_and(|(table, id)| matches!(view.selection(table, id, NameUse::Edit), Selection::Denied(_)));
+    let shared_with = super::summary::shares(&view, layout.table, &name.ids);
     let (related, related_count) = match name.ids.as_slice() {
         [id] if message.with_related => relations(view, kind, id.clone()).await?,
         _ => Default::default(),
     };
     let number = revision.number;
-    let reply =
-        GetReply { stored: Some(stored), revision: Some(revision.into()), related, related_count, methods, team };
+    let reply = GetReply {
+        stored: Some(stored),
+        revision: Some(revision.into()),
+        related,
+        related_count,
+        methods,
+        team,
+        protected_name,
+        shared_with,
+    };
     let mut response = admin.answer(message.stale, number, reply);
     if let Some(warning) = is_local_function.then(|| admin.tools.function_hosts.warning()).flatten() {
         let reason = format!("{}; {}", warning.message, warning.hint);

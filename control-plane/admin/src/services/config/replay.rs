@@ -8,16 +8,25 @@ use sluice_plan::{
         read,
         resource_kind::{KindLayout, ResourceKind, ref_of},
     },
+    error::fault,
     planner::{ACCESS_KEY, Tools, without_secrets},
     secrets::VariableReader,
 };
 use sluice_proto::{
     admin::{DeployCanary, Operation, RevokePreviousKeyValues, RotateApiKey, StartRollout, Stored, operation},
-    model::{Document, Kind, Ref, document},
+    model::{Diagnostic, Document, Kind, Ref, document},
 };
 
 /// Rebuilds the results of a retried change from current state. A row deleted since then has no document.
-pub(super) fn replayed(view: &StateView, tools: &Tools, mut ids: Ids, operations: &[Operation]) -> Vec<Stored> {
+///
+/// `version` is that of the rows that the change wrote.
+pub(super) fn replayed(
+    view: &StateView,
+    tools: &Tools,
+    mut ids: Ids,
+    operations: &[Operation],
+    version: u64,
+) -> Vec<Stored> {
     let mut results = Vec::with_capacity(operations.len());
     for (index, operation) in operations.iter().enumerate() {
         ids.start_operation(index);
@@ -54,7 +63,7 @@ pub(super) fn replayed(view: &StateView, tools: &Tools, mut ids: Ids, operations
             ) => Some(Ref { kind: Kind::ApiKey.into(), ids: vec![id.clone()] }),
             None => None,
         };
-        results.push(stored(view, tools, name.unwrap_or_default(), created_by(operation)));
+        results.push(stored(view, tools, name.unwrap_or_default(), created_by(operation).then_some(version)));
     }
     results
 }
@@ -71,7 +80,28 @@ fn created_by(operation: &Operation) -> bool {
     }
 }
 
-fn stored(view: &StateView, tools: &Tools, name: Ref, with_value: bool) -> Stored {
+/// Returns a warning for each API key whose value the first response had, and these `results` lack.
+pub(super) fn omitted_values(operations: &[Operation], results: &[Stored]) -> Vec<Diagnostic> {
+    let created = operations.iter().zip(results).filter(|(operation, _)| created_by(operation));
+    let warnings = created.filter_map(|(_, result)| match result.document.as_ref()?.kind.as_ref()? {
+        document::Kind::ApiKey(key) if key.value.is_none() => {
+            let message =
+                format!("API key {} has changed since this request was applied, so its value is omitted", key.id);
+            let warning = fault(
+                "key-value-omitted",
+                "",
+                message,
+                "read it with `sluice key get --show-value`, or rotate the key",
+            );
+            Some(Diagnostic { severity: "warning".to_owned(), ..warning })
+        }
+        _ => None,
+    });
+    warnings.collect()
+}
+
+/// An API key includes its value only at `revealed_version`. A later value is not the caller's to read.
+fn stored(view: &StateView, tools: &Tools, name: Ref, revealed_version: Option<u64>) -> Stored {
     let is_named = KindLayout::from_kind(name.kind()).is_some_and(|layout| layout.key_len == name.ids.len());
     let found = if is_named { read::document(view, name.kind(), &name.ids) } else { None };
     let Some((document, version)) = found else {
@@ -80,7 +110,8 @@ fn stored(view: &StateView, tools: &Tools, name: Ref, with_value: bool) -> Store
     let document = match document.kind {
         Some(document::Kind::ApiKey(key)) => {
             let sealed = key.sealed_value.clone().unwrap_or_default();
-            let value = if with_value { tools.secrets.open(&key.id, &sealed).ok() } else { None };
+            let value =
+                if revealed_version == Some(version) { tools.secrets.open(&key.id, &sealed).ok() } else { None };
             let mut key = without_secrets(key);
             key.value = value;
             key.into_document()

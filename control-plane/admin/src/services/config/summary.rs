@@ -22,7 +22,16 @@ pub(super) fn summarize(view: &StateView, table: Table, reply: &mut ListReply) {
 
 /// Returns the team that owns a document, unless the caller is a team's member.
 pub(super) fn owning_team(view: &StateView, table: Table, ids: &[String]) -> Option<String> {
-    view.owner_of(table, ids).filter(|_| view.team().is_none())
+    let (table, id) = sluice_model::team::owning_object(table, ids).filter(|_| view.team().is_none())?;
+    view.owner(table, id).team().map(str::to_owned)
+}
+
+/// Returns the owners with which a top-level object is shared, unless the caller is a team's member.
+pub(super) fn shares(view: &StateView, table: Table, ids: &[String]) -> Vec<String> {
+    match ids {
+        [id] if view.team().is_none() => view.ownership(table, id).shared_with,
+        _ => Vec::new(),
+    }
 }
 
 /// Returns the stages of the APIs among `items`, with only their names, deployments and rollouts.

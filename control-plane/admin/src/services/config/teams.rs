@@ -1,9 +1,9 @@
 //! The `Teams` service: moves, shares and lists the objects of teams.
 
 use sluice_model::{
-    CredentialKey,
     log_group::row_key,
-    owner::{Owner, PLATFORM},
+    owner::{Owner, PLATFORM, ReadScope},
+    staging::{self, has_implied_owner, legacy_origin, parameter_id},
     team::{kind_name, kinds, table_of_kind},
 };
 use sluice_plan::{
@@ -27,7 +27,7 @@ use tonic::{Request, Response, Status};
 use crate::{
     access::call::Call,
     node::{blocking::run_blocking, replica::Replica},
-    proposal::{propose, stack_rows, view::fresh_view},
+    proposal::{propose, stack_rows, stack_uses::stack_links, view::fresh_view},
     services::{admin::Admin, pagination::PageToken},
 };
 
@@ -43,11 +43,13 @@ impl<R: Replica> teams_server::Teams for Admin<R> {
         let message = request.into_inner();
         let id = self.request_id(&call, &message.request_id, &message)?;
         let id = (!message.dry_run).then_some(id);
+        let tools = self.tools.clone();
         let reply = transfer(self, &call, id, move |view| {
             let mut objects = resolve(view, &message.objects)?;
             add_nested_stacks(view, &mut objects)?;
             objects.extend(stack_resources(view, &objects));
-            Transfer::assign(view, objects, &message)
+            let stacks = stack_links(view, &tools.secrets.credentials(view)?);
+            Transfer::assign_with_stacks(view, objects, &message, &stacks)
         });
         Ok(Response::new(reply.await?))
     }
@@ -58,8 +60,8 @@ impl<R: Replica> teams_server::Teams for Admin<R> {
         let id = self.request_id(&call, &message.request_id, &message)?;
         let tools = self.tools.clone();
         let reply = transfer(self, &call, Some(id), move |view| {
-            let imports = stack_imports(view, &tools.secrets.credentials(view)?);
-            Transfer::share_with_imports(view, resolve(view, &message.objects)?, &message, imports)
+            let stacks = stack_links(view, &tools.secrets.credentials(view)?);
+            Transfer::share_with_stacks(view, resolve(view, &message.objects)?, &message, &stacks)
         });
         Ok(Response::new(reply.await?))
     }
@@ -124,11 +126,12 @@ fn resolve(view: &StateView, objects: &[TeamObjectRef]) -> Result<Vec<ObjectId>,
                 ids.push(row_key(id));
                 ids
             }
+            Table::StagingParameter if read::exists(view, table, &[parameter_id(id)]) => vec![parameter_id(id)],
             Table::Stack => view.by_unique(table, blake3::hash(id.as_bytes()).as_bytes()).unwrap_or_default(),
             _ => read::ids_by_name(view, table, id),
         };
         match ids.as_slice() {
-            [found] => Ok(ObjectId::new(table, found)),
+            [found] => check_transferable(view, ObjectId::new(table, found), &format!("{kind} {id}")),
             [] => Err(AdminError::not_found(format!("there is no {kind} with the ID or name `{id}`"))),
             _ => {
                 let message = format!("{} objects of kind {kind} are named `{id}`", ids.len());
@@ -137,6 +140,23 @@ fn resolve(view: &StateView, objects: &[TeamObjectRef]) -> Result<Vec<ObjectId>,
         }
     };
     objects.iter().map(find).collect()
+}
+
+/// Returns `object`, unless it cannot be assigned or shared by itself.
+fn check_transferable(view: &StateView, object: ObjectId, label: &str) -> Result<ObjectId, AdminError> {
+    let name = view.get(object.table, &[&object.id]).map(|stored| stored.name).unwrap_or_default();
+    if legacy_origin(object.table, &name).is_some() {
+        let message = format!("{label} has the owner of its stack until the upgrade to feature level 5 is complete");
+        return Err(AdminError::invalid("objects", message, "assign its stack"));
+    }
+    if has_implied_owner(object.table, &name) {
+        return Err(AdminError::invalid(
+            "objects",
+            format!("{label} is from a bootstrap stack, and all teams use it"),
+            "",
+        ));
+    }
+    Ok(object)
 }
 
 /// Adds the descendants of the stacks among `objects`. A nested stack moves only with its parent, to whose row its own refers.
@@ -171,23 +191,13 @@ fn stack_resources(view: &StateView, objects: &[ObjectId]) -> Vec<ObjectId> {
     resources
 }
 
-/// Pairs each stack with the stacks whose exports it imports.
-pub(super) fn stack_imports(view: &StateView, key: &CredentialKey) -> Vec<(ObjectId, ObjectId)> {
-    let mut imports = Vec::new();
-    for (export_key, stored) in view.list::<&str>(Table::StackExport, &[], None, usize::MAX - 1).items {
-        let json = key.open_stack_data(&stored.bytes).unwrap_or_default();
-        let export: serde_json::Value = serde_json::from_slice(&json).unwrap_or_default();
-        let Some((_, exporter)) = export["stack_id"].as_str().and_then(|id| id.rsplit_once('/')) else { continue };
-        let importers = view.refs_to(Table::StackExport, &export_key, usize::MAX - 1).into_iter();
-        let stack = |id: &str| ObjectId::new(Table::Stack, id);
-        imports.extend(importers.map(|(_, importer)| (stack(&importer.concat()), stack(exporter))));
-    }
-    imports
-}
-
 fn describe(view: &StateView, object: ObjectId, Ownership { team, shared_with, .. }: Ownership) -> TeamObject {
     // A stack's indexed name is its state.
     let stored = view.get(object.table, &[&object.id]).filter(|_| object.table != Table::Stack);
+    // That of a bucket or parameter can describe its owner.
+    let is_name =
+        |name: &str| !staging::TABLES.contains(&object.table) || name == object.id || parameter_id(name) == object.id;
+    let stored = stored.filter(|stored| is_name(&stored.name));
     let (kind, name) = (kind_name(object.table).unwrap_or_default().to_owned(), stored.map(|stored| stored.name));
     TeamObject { kind, id: object.id, name: name.unwrap_or_default(), team, shared_with }
 }
@@ -212,7 +222,8 @@ fn list(view: &StateView, message: &ListTeamObjectsRequest) -> Result<ListTeamOb
     let mut last_key = None;
     for (table, kind) in tables {
         let after = token.get(1..).filter(|_| kind == first_kind);
-        let page = view.for_team(team).list::<&str>(table, &[], after, size - reply.objects.len());
+        let reader = team.map_or(ReadScope::AllOwners, |team| ReadScope::Owner(Owner::from_name(team)));
+        let page = view.for_reader(&reader).list::<&str>(table, &[], after, size - reply.objects.len());
         last_key = page.items.last().map(|(key, _)| vec![kind.to_owned(), key.concat()]).or(last_key);
         for (key, _) in page.items.into_iter().filter(|(_, stored)| table != Table::Stack || stored.name != "deleted") {
             let object = ObjectId::new(table, key.concat());

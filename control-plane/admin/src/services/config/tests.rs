@@ -119,7 +119,14 @@ async fn a_lost_race_is_planned_again_and_its_replay_finds_the_outcome() {
             let tools = &other.tools;
             let mut ids = sluice_plan::document::ids::Ids::for_request("other", b"1");
             let stamp = sluice_proto::raft::Stamp { actor: "other".into(), ..Default::default() };
-            let planned = sluice_plan::planner::plan(view, tools, &mut ids, &stamp, &[faster]).unwrap();
+            let planned = sluice_plan::planner::plan_for_owner(
+                &sluice_state::OwnerView::new(view),
+                tools,
+                &mut ids,
+                &stamp,
+                &[faster],
+            )
+            .unwrap();
             sluice_plan::command::change(stamp, planned.into_iter().flat_map(|one| one.rows).collect())
         };
         let view = crate::node::replica::Replica::view(&other.replica);

@@ -40,7 +40,7 @@ impl<R: Replica> fleet_server::Fleet for Admin<R> {
             AdminError::invalid("revision", "the request must specify the configuration revision to wait for", "")
         })?;
         let timeout = within_deadline(timeout_ms);
-        let team_apis = call.team().map(|team| TeamApis::new(&self.replica.view(), team));
+        let team_apis = call.owner().team().map(|team| TeamApis::new(&self.replica.view(), team));
         if let Some(apis) = &team_apis {
             apis.limit_wait(&mut api_ids);
         }
@@ -65,7 +65,7 @@ impl<R: Replica> fleet_server::Fleet for Admin<R> {
         let revision = view.revision();
         let mut lines = self.control_lines(&view);
         lines.extend(self.sessions.nodes());
-        if let Some(apis) = call.team().map(|team| TeamApis::new(&view, team)) {
+        if let Some(apis) = call.owner().team().map(|team| TeamApis::new(&view, team)) {
             lines.iter_mut().for_each(|line| apis.filter_node(line));
         }
         drop(view);

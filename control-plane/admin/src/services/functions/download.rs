@@ -20,7 +20,7 @@ pub(crate) type Chunks = BoxStream<'static, Result<DownloadCodeReply, Status>>;
 /// Streams the archive with the digest `sha256`. Chunks are read on demand, so a slow caller does not hold a database snapshot open.
 pub(super) async fn download<R: Replica>(replica: &R, call: &Call, sha256: &str) -> Result<Chunks, AdminError> {
     let key = checked_key(sha256)?;
-    let mut archive = find_archive(&replica.team_view(call.team()), &key);
+    let mut archive = find_archive(&call.readable(replica.view()), &key);
     if archive.is_none() {
         archive = find_archive(&fresh_view(replica, call, false).await?, &key);
     }

@@ -25,7 +25,11 @@ use crate::{
     access::call::Call,
     node::replica::Replica,
     proposal::view::fresh_view,
-    services::{admin::Admin, apis::run_on_data_node, audit::record_done},
+    services::{
+        admin::Admin,
+        apis::{add_owner_rows, send_to_data_node},
+        audit::record_done,
+    },
 };
 
 /// Name of the synthetic method, API and stage, as shown in errors.
@@ -47,15 +51,19 @@ pub(super) async fn invoke<R: Replica>(
 ) -> Result<InvokeReply, AdminError> {
     let function_name = request.function_name.clone();
     let view = fresh_view(&admin.replica, call, false).await?;
-    let found = read::find::<Function>(&view, std::slice::from_ref(&function_name));
-    let mut function = found.map(|found| found.document).ok_or_else(|| {
+    let found = match call.stack_step {
+        Some(_) => find_provider(&view, &function_name),
+        None => read::find::<Function>(&view, std::slice::from_ref(&function_name)).map(|found| found.document),
+    };
+    let mut function = found.ok_or_else(|| {
         AdminError::not_found(format!("function {function_name} does not exist"))
             .about(Kind::Function, &[&function_name])
     })?;
     // A team that may call another owner's function does not get its output.
-    request.include_log &= call.team().is_none_or(|team| view.ownership(Table::Function, &function_name).team == team);
+    request.include_log &= view.team().is_none() || view.owns(Table::Function, &function_name);
+    // The function's owner receives the payload.
+    sluice_plan::team::check_edit(&view, Table::Function, std::slice::from_ref(&function_name))?;
     let (rows, region) = (dependencies(&view, &function), region(&function, read::aws_account(&view).region()));
-    drop(view);
     let executed_version = qualifier::select(&mut function, &request.qualifier, rand::random())?;
     if request.payload.is_empty() {
         request.payload = b"{}".to_vec();
@@ -64,8 +72,13 @@ pub(super) async fn invoke<R: Replica>(
     if request.invocation_type == DRY_RUN {
         return Ok(InvokeReply { executed_version, ..InvokeReply::default() });
     }
-    record_done(admin, call, format!("invoke function {}", qualified_name(&request))).await?;
-    let tested = run_on_data_node(admin, call, test(&function, rows, &region, request)).await?;
+    let summary = format!("invoke function {}", qualified_name(&request));
+    let mut test = test(&function, rows, &region, request);
+    // The invocation acts for the owner that the function had when it was selected.
+    add_owner_rows(&view, &mut test);
+    drop(view);
+    record_done(admin, call, summary).await?;
+    let tested = send_to_data_node(admin, call, test).await?;
     let reply = tested.reply.ok_or_else(|| AdminError::faults(tested.diagnostics))?;
     let status = reply.status.to_string();
     if status != RETURNED && status != FAILED {
@@ -88,6 +101,11 @@ pub(super) async fn invoke<R: Replica>(
         log_events: tested.log_events,
         log_tail: tested.log_tail,
     })
+}
+
+/// Finds the function of a custom resource among those that the stack's owner can name, including shared ones.
+fn find_provider(view: &StateView, name: &str) -> Option<Function> {
+    read::decode(Table::Function, &view.get_referenced(Table::Function, name)?.bytes)
 }
 
 fn check(InvokeRequest { payload, invocation_type, client_context, .. }: &InvokeRequest) -> Result<(), AdminError> {

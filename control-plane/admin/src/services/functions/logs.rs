@@ -10,7 +10,11 @@ use std::{
 };
 
 use futures_util::future::BoxFuture;
-use sluice_model::{level::FIFTH, log_group::function_group, owner::OwnerId};
+use sluice_model::{
+    level::FIFTH,
+    log_group::function_group,
+    owner::{OwnerId, ReadScope},
+};
 use sluice_plan::{StateView, document::read, error::AdminError};
 use sluice_proto::{
     admin::{GetLogEventsReply, GetLogEventsRequest, LogEvent},
@@ -104,7 +108,7 @@ pub(crate) async fn stored_events<R: Replica>(
     request: GetLogEventsRequest,
 ) -> Option<Result<GetLogEventsReply, Status>> {
     let read = admin.function_logs.get().filter(|_| admin.replica.view().level() >= FIFTH)?;
-    let owner = call.team().map(|team| admin.replica.view().team_id(team));
+    let owner = readable_owner(&admin.replica.view(), call);
     Some(read(request, owner).await)
 }
 
@@ -128,7 +132,9 @@ async fn recent_events<R: Replica>(
     events.retain(|event| {
         let group = if event.log_group.is_empty() { present_group } else { &event.log_group };
         let is_retained = retention.retains_event(&request.function_name, event);
-        is_retained && matches(request, group, event) && may_read(&view, &call, &request.function_name, event)
+        is_retained
+            && matches(request, group, event)
+            && may_read(&view, &call, &event.owner_id, Table::Function, &request.function_name)
     });
     GetLogEventsReply { events, missing: responses.missing, ..GetLogEventsReply::default() }
 }
@@ -162,10 +168,15 @@ fn position(event: &LogEvent) -> (u64, &str, u64) {
     (event.timestamp, &event.node_id, event.sequence)
 }
 
-/// Returns whether the caller may read a line of `function`. A line without an owner ID belongs to the function's present owner.
-pub(crate) fn may_read(view: &StateView, call: &Call, function: &str, event: &LogEvent) -> bool {
-    call.team().is_none_or(|team| match event.owner_id.as_str() {
-        "" => view.ownership(Table::Function, function).team == team,
-        owner_id => owner_id == view.team_id(team).as_str(),
+/// Returns the ID of the only owner whose data the caller may read, or `None` if it may read all.
+pub(crate) fn readable_owner(view: &StateView, call: &Call) -> Option<OwnerId> {
+    (call.read_scope() != ReadScope::AllOwners).then(|| view.team_id(call.owner().name()))
+}
+
+/// Returns whether the caller may read an object's data that is stamped with `owner_id`. Unstamped data belongs to the present owner.
+pub(crate) fn may_read(view: &StateView, call: &Call, owner_id: &str, table: Table, id: &str) -> bool {
+    readable_owner(view, call).is_none_or(|reader| match owner_id {
+        "" => view.for_owner(call.owner()).owns(table, id),
+        _ => owner_id == reader.as_str(),
     })
 }

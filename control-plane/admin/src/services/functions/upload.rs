@@ -150,7 +150,7 @@ async fn store_archive<R: Replica>(
 ) -> Result<FunctionCode, AdminError> {
     let key = checked_key(&sha256)?;
     let mut rows = vec![put_row(archive_row(&key, archive))];
-    rows.extend(call.team().map(|team| claim_upload(&key, team)));
+    rows.extend(call.owner().team().map(|team| claim_upload(&key, team)));
     let time_ms = replica.now_ms();
     propose::anywhere_of(replica, sluice_plan::command::change(call.stamp(time_ms, None), rows), call).await?;
     Ok(reference(sha256, archive))

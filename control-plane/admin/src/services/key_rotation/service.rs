@@ -64,7 +64,7 @@ impl<R: Replica> rotations_server::Rotations for Admin<R> {
         let call = Call::from_request(&request);
         let view = fresh_view(&self.replica, &call, false).await?;
         let mut status = authority::status(&view)?;
-        if call.team().is_some() {
+        if !call.reads_all_owners() {
             status.pending_nodes.clear();
             status.outdated_operators.clear();
         }

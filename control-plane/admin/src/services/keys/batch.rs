@@ -11,13 +11,15 @@ use sluice_plan::{
         resource_kind::{self, ResourceKind as _},
     },
     error::{AdminError, fault, join},
-    planner::{Planner, Tools, checked, joined, key_row, put_row, removal, seconds, shared_stage, without_secrets},
+    planner::{
+        DryRun, Planner, Tools, checked, joined, key_row, put_row, removal, seconds, shared_stage, without_secrets,
+    },
 };
 use sluice_proto::{
     model::{ApiKey, Diagnostic, UsagePlan, UsagePlanKey},
     raft::{RowChange, Stamp},
 };
-use sluice_state::{Draft, Tables, View};
+use sluice_state::{OwnerView, Tables, View};
 
 use crate::{
     proposal::commit::Intent,
@@ -55,9 +57,10 @@ pub(super) fn plan<T: Tables>(
     mode: Mode,
 ) -> Result<Intent<Outcome>, AdminError> {
     // A draft caches the cluster's row, which the planner reads for every key.
-    let view = View(Draft::new(&view.0));
+    let draft = DryRun::new(&view, stamp);
+    let view = OwnerView::new(draft.view());
     let mut batch = Batch {
-        planner: Planner::new(&view, tools, ids, stamp),
+        planner: Planner::for_owner(&view, tools, ids, stamp),
         stamp,
         outcome: Outcome::default(),
         changes: Vec::new(),

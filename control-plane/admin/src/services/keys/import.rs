@@ -69,7 +69,7 @@ pub(super) async fn import<R: Replica>(
     if start.fail_on_warnings {
         crate::proposal::view::barrier(&admin.replica, call.deadline).await?;
         let (view, tools, file, report) =
-            (admin.replica.team_view(call.team()), admin.tools.clone(), file.clone(), report.clone());
+            (call.writable(admin.replica.view()), admin.tools.clone(), file.clone(), report.clone());
         let ids = Ids::for_request(&call.actor, &request.id);
         run_blocking(move || reject_problems(&view, &tools, ids, &file, mode, report)).await??;
     }
@@ -85,7 +85,7 @@ pub(super) async fn import<R: Replica>(
     crate::proposal::view::barrier(&admin.replica, call.deadline).await?;
     let mut ids = Vec::new();
     if start.return_ids {
-        let (view, tools, file) = (admin.replica.team_view(call.team()), admin.tools.clone(), file.clone());
+        let (view, tools, file) = (call.writable(admin.replica.view()), admin.tools.clone(), file.clone());
         ids = run_blocking(move || key_ids(&view, &tools, &file)).await??;
     }
     let Outcome { created, updated, unchanged, report } = outcome;

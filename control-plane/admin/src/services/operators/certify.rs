@@ -50,11 +50,11 @@ pub(super) async fn certify<R: Replica>(
     };
     // Without a request id: a repetition has a certificate of its own.
     let command = ChangeOperator {
-        team_id: String::new(),
         stamp: Some(call.stamp(admin.replica.now_ms(), None)),
         name: message.name.clone(),
         token_hash: None,
         certificate: Some(OperatorCertificate { serial: signed.serial, expires_ms }),
+        team_id: String::new(),
     };
     here(&admin.replica, Command { kind: Some(command::Kind::ChangeOperator(command)) }, call.deadline).await?;
     let operator = admin.replica.view().operator(&message.name).map(line);

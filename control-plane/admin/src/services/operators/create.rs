@@ -35,15 +35,15 @@ pub(super) async fn create<R: Replica>(
         let text = format!("the role must be admin, deployer, viewer or backup, found `{}`", message.role);
         return Err(AdminError::invalid("role", text, sluice_model::nearest::did_you_mean(&message.role, roles)));
     }
-    check_new_member(&admin.replica.view(), &message.team, &message.role)?;
+    let team_id = check_new_member(&admin.replica.view(), &message.team, &message.role)?;
     let ttl_ms = message.ttl_seconds.map(|ttl| ttl_ms(ttl, TTL_MAX)).transpose()?;
     let (token, request_id) = (token(admin, call, &request)?, request.id.clone());
     let time_ms = admin.replica.now_ms();
     let operator = Operator {
-        team_id: String::new(),
         name: message.name.clone(),
         role: message.role.clone(),
         team: message.team.clone(),
+        team_id,
         token_hash: token_hash(token.expose()).as_bytes().to_vec().into(),
         expires_ms: ttl_ms.map_or(0, |ttl| time_ms + ttl),
         created_ms: time_ms,
@@ -68,11 +68,11 @@ pub(super) async fn rotate<R: Replica>(
     let time_ms = admin.replica.now_ms();
     let hash = token_hash(token.expose()).as_bytes().to_vec();
     let command = ChangeOperator {
-        team_id: String::new(),
         stamp: Some(call.stamp(time_ms, Some(request))),
         name: message.name.clone(),
         token_hash: Some(hash.into()),
         certificate: None,
+        team_id: String::new(),
     };
     here(&admin.replica, Command { kind: Some(command::Kind::ChangeOperator(command)) }, call.deadline).await?;
     let (operator, token) = kept(admin, &message.name, |key| operator_token(key, &call.actor, &request_id))?;

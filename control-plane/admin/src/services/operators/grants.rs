@@ -2,7 +2,7 @@
 
 use prost::Message as _;
 use sluice_identity::OperatorRole;
-use sluice_model::level;
+use sluice_model::{level, owner::Owner};
 use sluice_plan::{
     StateView,
     command::{level::level_fits, uploads::Uploads},
@@ -20,14 +20,14 @@ use sluice_proto::{
     raft::{ManagementGrant, PutRow, RowChange, RowRef, Stamp, Table},
 };
 use sluice_rpc::admin::grants_server;
-use sluice_state::View;
+use sluice_state::{OwnerView, View};
 use tonic::{Request, Response, Status};
 
 use crate::{
     access::{
         call::Call,
-        grants::{self, GRANTS_MAX},
-        restrictions::check_new_member,
+        grants::{self, GRANTS_MAX, Grantee},
+        restrictions::{check_new_member, is_listed},
     },
     node::{replica::Replica, secrets::ClusterSecrets},
     proposal::{
@@ -68,7 +68,9 @@ impl<R: Replica> grants_server::Grants for Admin<R> {
         fresh_view(&self.replica, &call, false).await?;
         // A scoped view has no grants.
         let view = self.replica.view();
-        let visible = grants::all(&view).into_iter().filter(|grant| call.team().is_none_or(|team| grant.team == team));
+        let reader = call.read_scope();
+        let visible =
+            grants::all(&view).into_iter().filter(|grant| is_listed(&view, &reader, &grants::team_id(&view, grant)));
         let items = visible.map(|grant| line(&view, grant)).collect();
         Ok(Response::new(ListGrantsReply { items }))
     }
@@ -94,6 +96,8 @@ async fn put<R: Replica>(admin: &Admin<R>, call: &Call, message: PutGrantRequest
         Some(Key::FunctionRole(name)) => {
             let (id, team) = (grants::roles::grant_id(&name), message.team);
             let plan = move |view: View<R::Tables>, stamp: &Stamp, _| {
+                // The grant is limited to the role's owner, whoever that is.
+                let view = OwnerView::for_row(&view, Table::IamRole, &[&name]);
                 let rows = vec![role_grant_row(&view, &name, role, &team, stamp)?];
                 Ok(Intent { uploads: Uploads::default(), rows, told: () })
             };
@@ -107,8 +111,14 @@ async fn put<R: Replica>(admin: &Admin<R>, call: &Call, message: PutGrantRequest
         let (tools, secrets, id) = (admin.tools.clone(), admin.secrets.clone(), id.clone());
         move |view: View<R::Tables>, stamp: &Stamp, _| {
             check_new_member(&view, &team, role.as_str())?;
-            let (mut dry_run, mut ids) = (DryRun::new(&view, stamp), ids.clone());
-            let mut planner = Planner::new(dry_run.view(), &tools, &mut ids, stamp);
+            // `grant_row` rejects a team's user unless the request names that team.
+            let view = match &new_key {
+                Some(key) => OwnerView::for_row(&view, Table::IamUser, &[&key.user_name]),
+                None => OwnerView::for_row(&view, Table::IamAccessKey, &[&id]),
+            };
+            let mut dry_run = DryRun::new(&view, stamp);
+            let mut ids = ids.clone();
+            let mut planner = Planner::for_owner(&view, &tools, &mut ids, stamp);
             let (key_rows, secret) = match &new_key {
                 Some(key) => create_key(&mut planner, key.clone())?,
                 None => (Vec::new(), String::new()),
@@ -187,7 +197,6 @@ fn grant_row(
 ) -> Result<RowChange, AdminError> {
     check_capacity(view, &key.access_key_id)?;
     let grant = ManagementGrant {
-        team_id: String::new(),
         access_key_id: key.access_key_id.clone(),
         role: role.as_str().to_owned(),
         key_fingerprint: grants::fingerprint(view, key),
@@ -196,9 +205,11 @@ fn grant_row(
         created_by: stamp.actor.clone(),
         sealed_secret,
         team: team.to_owned(),
+        team_id: view.owner_stamp(&Owner::from_name(team)),
         function_role: String::new(),
     };
-    let (user, owner) = (&key.user_name, view.owner(Table::IamUser, &key.user_name));
+    let user = &key.user_name;
+    let owner = Grantee::User(user).owner(view);
     if !grant_fits(&grant, &owner) {
         let (message, hint) = match owner.team() {
             Some(owner) => (
@@ -237,7 +248,7 @@ fn role_grant_row(
         let message = "functions cannot be admins, because every data node can act as their role";
         return Err(AdminError::invalid("role", message, "use the role viewer or deployer"));
     }
-    let owner = view.owner(Table::IamRole, name);
+    let owner = Grantee::Role(name).owner(view);
     if !team.is_empty() && owner.team() != Some(team) {
         let message = format!("role {name} belongs to {owner}, and its grant is limited to the same owner");
         return Err(AdminError::invalid(
@@ -256,6 +267,7 @@ fn role_grant_row(
         created_by: stamp.actor.clone(),
         function_role: name.to_owned(),
         team: owner.team().unwrap_or_default().to_owned(),
+        team_id: view.owner_stamp(&owner),
         ..ManagementGrant::default()
     };
     Ok(put_row(PutRow {
@@ -294,6 +306,7 @@ fn rewrite_identity(view: &StateView, key: &IamAccessKey) -> Vec<RowChange> {
 fn line(view: &StateView, grant: ManagementGrant) -> GrantLine {
     let key = read::by_id::<IamAccessKey>(view, &grant.access_key_id);
     let status = match key.filter(|key| grants::fingerprint(view, key) == grant.key_fingerprint) {
+        _ if !view.has_owner(&grants::team_id(view, &grant)) => "void",
         Some(key) if grants::is_active(&key) => "active",
         Some(_) => "inactive",
         None if !grant.function_role.is_empty() && grants::roles::is_current(view, &grant) => "active",

@@ -1,13 +1,14 @@
 //! Lists of operators.
 
 use sluice_identity::{BOOTSTRAP, OperatorRole};
+use sluice_model::owner::Owner;
 use sluice_plan::{StateView, document::read, error::AdminError};
 use sluice_proto::admin::{ListOperatorsReply, ListOperatorsRequest, OperatorLine};
 use tonic::Response;
 
 use super::line;
 use crate::{
-    access::call::Call,
+    access::{call::Call, restrictions::is_listed},
     node::replica::Replica,
     proposal::view::fresh_view,
     services::{admin::Admin, pagination::PageToken},
@@ -24,8 +25,11 @@ pub(super) async fn list<R: Replica>(
     fresh_view(&admin.replica, call, message.stale).await?;
     // A scoped view has no operators.
     let view = admin.replica.view();
-    let mut lines: Vec<OperatorLine> = view.operators().into_iter().map(line).chain(bootstrap(&view)).collect();
-    lines.retain(|line| call.team().is_none_or(|team| line.team == team));
+    let reader = call.read_scope();
+    let mut operators = view.operators();
+    operators.retain(|operator| is_listed(&view, &reader, &view.stamped_owner(&operator.team, &operator.team_id)));
+    let mut lines: Vec<OperatorLine> = operators.into_iter().map(line).collect();
+    lines.extend(bootstrap(&view).filter(|_| reader.includes(&Owner::Platform)));
     lines.sort_by(|one, other| one.name.cmp(&other.name));
     lines.retain(|line| after.as_ref().is_none_or(|after| line.name > *after));
     if let Some(name) = &message.name {

@@ -84,8 +84,10 @@ impl<'a> AccountReader<'a> {
     fn subscription(&self, portal: &Portal, stored: PortalSubscription) -> Option<Subscription> {
         let plan = read::plan(self.view, &stored.plan_id)?;
         let quota = plan.document.quota.as_ref().and_then(|quota| quota_on(quota, self.today, plan.version));
+        let keys = sluice_plan::planner::developer_keys(self.view, &stored);
+        let find = |id: &str| keys.iter().map(|found| &found.document).find(|key| key.id == id).cloned();
         Some(Subscription {
-            keys: stored.key_ids.iter().map(|id| self.key(&stored.plan_id, id, quota.as_ref())).collect(),
+            keys: stored.key_ids.iter().map(|id| self.key(&stored.plan_id, id, find(id), quota.as_ref())).collect(),
             max_keys: portal.plans.iter().find(|offer| offer.plan_id == stored.plan_id).map_or(0, max_keys),
             plan_id: stored.plan_id,
             plan_name: plan.document.name,
@@ -94,8 +96,7 @@ impl<'a> AccountReader<'a> {
         })
     }
 
-    fn key(&self, plan_id: &str, id: &str, quota: Option<&Quota>) -> Key {
-        let key = read::by_id::<ApiKey>(self.view, id);
+    fn key(&self, plan_id: &str, id: &str, key: Option<ApiKey>, quota: Option<&Quota>) -> Key {
         let status = match &key {
             None => "REVOKED",
             Some(key) if key.enabled == Some(false) => "DISABLED",

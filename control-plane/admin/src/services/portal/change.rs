@@ -16,9 +16,9 @@ use sluice_plan::{
 };
 use sluice_proto::{
     portal::{ChangeReply, ChangeRequest},
-    raft::Stamp,
+    raft::{Stamp, Table},
 };
-use sluice_state::View;
+use sluice_state::{OwnerView, View};
 
 use super::session::SignInPortal;
 use crate::{
@@ -70,18 +70,28 @@ pub(super) async fn change<R: Replica>(
     let (tools, ids) = (admin.tools.clone(), Ids::for_request(&call.actor, &request.id));
     let (portal_name, action) = (message.portal_name, message.action.unwrap_or_default());
     let plan = move |view: View<R::Tables>, stamp: &Stamp, _: u32| -> Result<Intent<ChangeReply>, AdminError> {
+        let view = OwnerView::for_row(&view, Table::Portal, &[&portal_name]);
         let portal = SignInPortal::read(&view, &portal_name)?.portal;
         let mut ids = ids.clone();
-        let mut planner = Planner::new(&view, &tools, &mut ids, stamp);
+        let mut planner = Planner::for_owner(&view, &tools, &mut ids, stamp);
         let (rows, reply) = planner.developer_action(&portal, &developer, &action)?;
         Ok(Intent { uploads: Uploads::default(), rows, told: reply })
     };
     let how = How { place: Place::Here, weight: Weight::Light };
-    Ok(match commit(&admin.replica, &call, request, how, plan, &|_, _| {}).await? {
+    Ok(match commit(&admin.replica, &call, request, how, plan, &|_, _| {}).await.map_err(for_developer)? {
         Done::Committed(reply, _) | Done::Nothing(reply) => reply,
         // The value of a key is lost with the first response. The developer sees the key and can rotate it.
         Done::Replayed(_) => ChangeReply::default(),
     })
+}
+
+/// Reports a team's limit as a denial, which the developer sees, without the details that only its operators may know.
+fn for_developer(error: AdminError) -> AdminError {
+    if error.reason != Reason::Capacity {
+        return error;
+    }
+    tracing::warn!(error = error.message, "a limit prevents a developer's change at a portal");
+    AdminError::new(Reason::Denied, "the provider has reached its limit of subscriptions and keys; contact them")
 }
 
 /// Makes the developer the actor of a data node's call, and adds the browser's address to its origin.
@@ -89,6 +99,7 @@ fn on_behalf_of(mut call: Call, mut actor: String, message: &ChangeRequest) -> C
     while actor.len() > ACTOR_BYTES_MAX {
         actor.pop();
     }
+    call.is_developer = true;
     let node = std::mem::replace(&mut call.actor, actor);
     let (Some(audit), Ok(client)) = (call.audited(), message.client_address.parse::<IpAddr>()) else { return call };
     call.with_origin(Origin { address: format!("{client} via {node}"), taken_by: audit.taken_by, method: audit.method })

@@ -1,7 +1,8 @@
-//! The `Usage` service: used and remaining quota of API keys and callers.
+//! The `Usage` and `Callers` services: used and remaining quota of API keys and callers.
 //!
 //! Data nodes count the requests, and `sluice-state` stores the counts.
 
+mod erase;
 mod grant;
 mod holdings;
 mod list;
@@ -21,13 +22,13 @@ use sluice_plan::{
 };
 use sluice_proto::{
     admin::{
-        GrantUsageReply, GrantUsageRequest, ListHoldingsReply, ListHoldingsRequest, ListUsageReply, ListUsageRequest,
-        UsageLine,
+        EraseCallerReply, EraseCallerRequest, GrantUsageReply, GrantUsageRequest, ListHoldingsReply,
+        ListHoldingsRequest, ListUsageReply, ListUsageRequest, UsageLine,
     },
     model::{Kind, UsagePlan},
     raft::{Quota, Table},
 };
-use sluice_rpc::admin::usage_server;
+use sluice_rpc::admin::{callers_server, usage_server};
 use sluice_state::{DailyKeyUsage, UsageProcesses};
 use tonic::{Request, Response, Status};
 
@@ -51,6 +52,14 @@ impl<R: Replica> usage_server::Usage for Admin<R> {
     ) -> Result<Response<ListHoldingsReply>, Status> {
         let call = Call::from_request(&request);
         Ok(Response::new(holdings::list(self, &call, request.into_inner()).await?))
+    }
+}
+
+#[tonic::async_trait]
+impl<R: Replica> callers_server::Callers for Admin<R> {
+    async fn erase(&self, request: Request<EraseCallerRequest>) -> Result<Response<EraseCallerReply>, Status> {
+        let call = Call::from_request(&request);
+        Ok(Response::new(erase::erase(self, &call, request.into_inner()).await?))
     }
 }
 

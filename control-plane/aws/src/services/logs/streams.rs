@@ -6,14 +6,19 @@ use std::collections::{BTreeMap, BTreeSet};
 use sluice_model::log_group::{
     EXECUTION_GROUP_PREFIX, FUNCTION_GROUP_PREFIX, access_group, execution_group, function_groups,
 };
+use sluice_model::owner::Owner;
 use sluice_proto::{
-    model::{Function, LogGroup, RestApi, Stage},
+    admin::GetRequest,
+    model::{Function, Kind, LogGroup, Ownership, Ref, RestApi, Stage},
     telemetry::Log,
 };
 use tonic::Code;
 
 use super::{errors::group_not_found, function_reader::has_function_events};
-use crate::{client::AdminClient, error::Result};
+use crate::{
+    client::{AdminClient, stored_name},
+    error::Result,
+};
 
 /// A log stream.
 #[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord)]
@@ -108,17 +113,50 @@ pub(super) async fn implicit_groups(admin: &AdminClient) -> Result<BTreeMap<Stri
     Ok(groups)
 }
 
+/// Returns the ownership of an object, if it exists. For a team's member, who sees no other owner's writers, it is always empty.
+async fn stored_ownership(admin: &AdminClient, kind: Kind, id: String) -> Result<Option<Ownership>> {
+    let request = GetRequest { r#ref: Some(Ref { kind: kind.into(), ids: vec![id] }), ..GetRequest::default() };
+    let reply = match admin.config().get(request).await {
+        Err(status) if status.code() == Code::NotFound => return Ok(None),
+        result => result?.into_inner(),
+    };
+    Ok(Some(Ownership { team: reply.team, shared_with: reply.shared_with, ..Ownership::default() }))
+}
+
+/// Removes the streams of owners that may not use `group`. They can have chosen its name before the group was created.
+async fn permitted_streams(
+    admin: &AdminClient,
+    streams: BTreeSet<Stream>,
+    group: &Ownership,
+) -> Result<BTreeSet<Stream>> {
+    let mut permitted = BTreeSet::new();
+    for stream in streams {
+        let writer = match &stream {
+            // An execution log's group is named after its stage.
+            Stream::Stage { log: Log::Execution, .. } => Some(group.clone()),
+            Stream::Stage { api_id, .. } => stored_ownership(admin, Kind::RestApi, api_id.clone()).await?,
+            Stream::Function { name, .. } => stored_ownership(admin, Kind::Function, name.clone()).await?,
+        };
+        if writer.is_some_and(|writer| Owner::from_name(&writer.team).may_use(group)) {
+            permitted.insert(stream);
+        }
+    }
+    Ok(permitted)
+}
+
 /// Returns the streams of a group.
 ///
 /// # Errors
 /// The group was not created, nothing logs to it, and it has no events of an earlier function.
 pub(super) async fn streams_of(admin: &AdminClient, name: &str) -> Result<BTreeSet<Stream>> {
     let mut streams = implicit_groups(admin).await?.remove(name).unwrap_or_default().streams;
-    let exists = !streams.is_empty()
-        || admin.find_named::<LogGroup>(name).await?.is_some()
-        || has_function_events(admin, name).await?;
+    let is_stored = admin.find_named::<LogGroup>(name).await?.is_some();
+    let exists = !streams.is_empty() || is_stored || has_function_events(admin, name).await?;
     if !exists {
         return Err(group_not_found().into());
+    }
+    if is_stored && let Some(group) = stored_ownership(admin, Kind::LogGroup, stored_name(name)).await? {
+        streams = permitted_streams(admin, streams, &group).await?;
     }
     // This name identifies its stage, so the lines stay readable after logging is turned off or the stage is deleted.
     let stage = name.strip_prefix(EXECUTION_GROUP_PREFIX).and_then(|rest| rest.split_once('/'));

@@ -2,6 +2,7 @@
 
 use http::StatusCode;
 use serde_json::{Value, json};
+use sluice_model::owner::NameUse;
 
 use super::{
     changes::{Detail, render_change},
@@ -16,7 +17,7 @@ use crate::{
         lifecycle::{self, USER_INITIATED},
         plan,
         record::{Change, ChangeSet, OnFailure, Stack, StackOperation, Status},
-        store::{CHANGE_SET, State, Transaction},
+        store::{CHANGE_SET, Records, State, Target, Transaction},
     },
 };
 
@@ -39,7 +40,9 @@ async fn create(call: Call) -> Result<Value> {
     caller.require_write()?;
     let name = required(members.change_set_name.as_deref(), "ChangeSetName")?;
     lifecycle::check_name("ChangeSetName", name)?;
-    let state = request.state().await?;
+    // Deployment tools use a change set to create or update whichever stack has the name.
+    let target = Target::new(request.stack_name()?, NameUse::Definition);
+    let (state, warning) = request.records().await?.select(caller, target)?;
     let planned = target_stack(&request, &state)?;
     let proposal = request.proposal(state, &planned).await?;
     let mut plan = Box::pin(plan::plan(&request.admin, caller, &planned, proposal)).await?;
@@ -48,7 +51,8 @@ async fn create(call: Call) -> Result<Value> {
     }
     let arn_start = planned.id.split(":stack/").next().unwrap_or_default();
     let id = format!("{arn_start}:changeSet/{name}/{}-{}", uuid::Uuid::new_v4(), planned.name);
-    Transaction::run(caller, |transaction| {
+    Transaction::run(caller, Target::Planned(&planned), |transaction| {
+        transaction.warning.clone_from(&warning);
         let stored = lifecycle::reload(&transaction.state, caller, &planned)?;
         let existing = transaction.state.change_sets(&planned)?;
         match existing.iter().find(|other| other.name == name) {
@@ -68,7 +72,7 @@ async fn create(call: Call) -> Result<Value> {
             _ => {}
         }
         match stored {
-            Some(stack) => transaction.put_stack(&stack),
+            Some(stack) => transaction.put_edited_stack(&stack)?,
             None => transaction.set_status(
                 &mut planned.clone(),
                 Status::ReviewInProgress,
@@ -101,7 +105,6 @@ async fn create(call: Call) -> Result<Value> {
 fn target_stack(request: &Request, state: &State) -> Result<Stack> {
     let name = request.stack_name()?;
     let found = state.find(&request.caller, name)?;
-    found.iter().try_for_each(|stack| state.check_selected(stack, name))?;
     match (request.members.change_set_type.as_deref().unwrap_or("UPDATE"), found) {
         ("CREATE", None) => lifecycle::new_stack(state, name, request.region.as_deref()),
         ("CREATE", Some(stack)) if stack.status == Status::ReviewInProgress => Ok(stack),
@@ -115,14 +118,23 @@ fn target_stack(request: &Request, state: &State) -> Result<Stack> {
     }
 }
 
-fn find(request: &Request, state: &State) -> Result<Option<(Stack, ChangeSet)>> {
+/// Returns the stack of the existing change set that the request changes.
+fn containing_stack(request: &Request) -> Result<Target<'_>> {
+    required(request.members.change_set_name.as_deref(), "ChangeSetName")?;
+    match request.members.change_set_id() {
+        Some(_) => Ok(Target::ById(request.stack_name()?)),
+        None => request.target(),
+    }
+}
+
+fn find(request: &Request, state: &Records) -> Result<Option<(Stack, ChangeSet)>> {
     let name = required(request.members.change_set_name.as_deref(), "ChangeSetName")?;
     let Some(stack) = state.find(&request.caller, request.stack_name()?)? else { return Ok(None) };
     let change_set = state.change_sets(&stack)?.into_iter().find(|one| one.name == name || one.id == name);
     Ok(change_set.map(|change_set| (stack, change_set)))
 }
 
-pub(super) fn require(request: &Request, state: &State) -> Result<(Stack, ChangeSet)> {
+pub(super) fn require(request: &Request, state: &Records) -> Result<(Stack, ChangeSet)> {
     find(request, state)?.ok_or_else(|| {
         let name = request.members.change_set_name.as_deref().unwrap_or_default();
         AwsError::new(StatusCode::NOT_FOUND, "ChangeSetNotFound", format!("ChangeSet [{name}] does not exist")).into()
@@ -135,7 +147,7 @@ async fn describe(call: Call) -> Result<Value> {
     if detail == Detail::Values {
         request.caller.require_deployer()?;
     }
-    let state = request.state().await?;
+    let state = request.records().await?;
     let nested = find_nested(&request, &state)?;
     let (stack, change_set) = match &nested {
         Some((stack, change_set, _)) => (stack.clone(), change_set.clone()),
@@ -163,7 +175,7 @@ async fn describe(call: Call) -> Result<Value> {
 }
 
 /// Finds the changes of a nested stack, which are part of an ancestor's change set. Returns the changes that lead to them.
-fn find_nested(request: &Request, state: &State) -> Result<Option<(Stack, ChangeSet, Vec<Change>)>> {
+fn find_nested(request: &Request, state: &Records) -> Result<Option<(Stack, ChangeSet, Vec<Change>)>> {
     fn path_to(key: &str, changes: &[Change]) -> Option<Vec<Change>> {
         changes.iter().find_map(|change| {
             let nested = change.nested()?;
@@ -180,7 +192,7 @@ fn find_nested(request: &Request, state: &State) -> Result<Option<(Stack, Change
 
 async fn list(call: Call) -> Result<Value> {
     let request = Request::new(call)?;
-    let state = request.state().await?;
+    let state = request.records().await?;
     let stack = request.stack(&state)?;
     let pending =
         state.change_sets(&stack)?.into_iter().filter(|one| stack.status.is_running() || !is_executed(&stack, one));
@@ -189,7 +201,7 @@ async fn list(call: Call) -> Result<Value> {
 
 async fn execute(call: Call) -> Result<()> {
     let request = Request::new(call)?;
-    Transaction::run(&request.caller, |transaction| {
+    Transaction::run(&request.caller, containing_stack(&request)?, |transaction| {
         let (mut stack, change_set) = require(&request, &transaction.state)?;
         match execution_status(&stack, &change_set) {
             "AVAILABLE" => {
@@ -214,7 +226,7 @@ async fn execute(call: Call) -> Result<()> {
 
 async fn delete(call: Call) -> Result<()> {
     let request = Request::new(call)?;
-    Transaction::run(&request.caller, |transaction| {
+    Transaction::run(&request.caller, containing_stack(&request)?, |transaction| {
         let Some((stack, change_set)) = find(&request, &transaction.state)? else { return Ok(()) };
         if stack.status.is_running() {
             return Err(rejection(
@@ -223,7 +235,7 @@ async fn delete(call: Call) -> Result<()> {
             ));
         }
         transaction.summary = format!("delete change set {} of stack {}", change_set.name, stack.name);
-        transaction.put_stack(&stack);
+        transaction.put_edited_stack(&stack)?;
         transaction.prune(&stack, |other| other.id != change_set.id)
     })
     .await

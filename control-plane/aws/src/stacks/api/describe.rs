@@ -15,7 +15,7 @@ use crate::{
         preview::masked,
         record::{Instance, Stack, Status, Version},
         secrets::strings,
-        store::State,
+        store::{Records, State},
     },
 };
 
@@ -43,7 +43,7 @@ fn newest_first(stack: &Stack) -> String {
 
 async fn describe_stacks(call: Call) -> Result<Value> {
     let request = Request::new(call)?;
-    let state = request.state().await?.for_describing(request.members.stack().unwrap_or_default());
+    let state = request.records().await?.for_describing(request.members.stack().unwrap_or_default());
     let stacks = match request.members.stack() {
         Some(_) => vec![request.stack(&state)?],
         None => state.stacks()?.into_iter().filter(|stack| stack.status != Status::DeleteComplete).collect(),
@@ -55,7 +55,7 @@ async fn describe_stacks(call: Call) -> Result<Value> {
 
 async fn list_stacks(call: Call) -> Result<Value> {
     let request = Request::new(call)?;
-    let state = request.state().await?;
+    let state = request.records().await?;
     let (mut stacks, filter) = (state.stacks()?, &request.members.stack_status_filter);
     stacks.retain(|stack| filter.is_empty() || filter.contains(&stack.status.to_string()));
     let (stacks, next) = request.page(stacks, newest_first);
@@ -63,7 +63,7 @@ async fn list_stacks(call: Call) -> Result<Value> {
     Ok(json!({"StackSummaries": summaries, "NextToken": next}))
 }
 
-fn summary(state: &State, stack: &Stack, description_member: &str) -> Value {
+fn summary(state: &Records, stack: &Stack, description_member: &str) -> Value {
     json!({
         "StackId": stack.id,
         "StackName": stack.name,
@@ -79,7 +79,7 @@ fn summary(state: &State, stack: &Stack, description_member: &str) -> Value {
     })
 }
 
-fn render_stack(state: &State, stack: &Stack, caller: &StackCaller) -> Value {
+fn render_stack(state: &Records, stack: &Stack, caller: &StackCaller) -> Value {
     let outputs = stack.outputs.iter().map(|output| {
         json!({
             "OutputKey": output.key,
@@ -114,7 +114,7 @@ pub(super) fn render_version(members: &mut Value, version: &Version, caller: &St
 
 async fn describe_events(call: Call) -> Result<Value> {
     let request = Request::new(call)?;
-    let (state, name) = (request.state().await?, request.stack_name()?);
+    let (state, name) = (request.records().await?, request.stack_name()?);
     let stack = state.find(&request.caller, name)?.ok_or_else(|| invalid(format!("Stack [{name}] does not exist")))?;
     let (events, next) = state.events(&stack, request.members.next_token.as_deref(), EVENT_PAGE_SIZE)?;
     let events = events.iter().map(|event| {
@@ -150,7 +150,7 @@ fn render_resource(stack: Option<&Stack>, instance: &Instance, time_member: &str
 
 async fn describe_resource(call: Call) -> Result<Value> {
     let request = Request::new(call)?;
-    let (state, name) = (request.state().await?, request.stack_name()?);
+    let (state, name) = (request.records().await?, request.stack_name()?);
     let id = required(request.members.logical_resource_id.as_ref(), "LogicalResourceId")?;
     let stack = state.find(&request.caller, name)?.ok_or_else(|| invalid(format!("Stack '{name}' does not exist")))?;
     let instance = state.resources(&stack)?.remove(id);
@@ -158,7 +158,8 @@ async fn describe_resource(call: Call) -> Result<Value> {
     let mut detail = render_resource(Some(&stack), &instance, "LastUpdatedTimestamp");
     // Viewers cannot read templates.
     if request.caller.is_deployer() {
-        detail["Metadata"] = json!(blocking(move || Ok(metadata(&state, &stack, &instance.logical_id))).await?);
+        detail["Metadata"] =
+            json!(blocking(move || Ok(metadata(&state.within(&stack), &stack, &instance.logical_id))).await?);
     }
     Ok(json!({"StackResourceDetail": detail}))
 }
@@ -177,7 +178,7 @@ fn metadata(state: &State, stack: &Stack, id: &str) -> Option<String> {
 
 async fn describe_resources(call: Call) -> Result<Value> {
     let request = Request::new(call)?;
-    let state = request.state().await?;
+    let state = request.records().await?;
     blocking(move || {
         let stack = match (request.members.stack(), &request.members.physical_resource_id) {
             (None, Some(id)) => {
@@ -202,7 +203,7 @@ async fn describe_resources(call: Call) -> Result<Value> {
 
 async fn list_resources(call: Call) -> Result<Value> {
     let request = Request::new(call)?;
-    let state = request.state().await?;
+    let state = request.records().await?;
     let resources = state.resources(&request.stack(&state)?)?;
     let (resources, next) = request.page(resources.into_values(), |instance| instance.logical_id.clone());
     let summaries: Value = resources.iter().map(|one| render_resource(None, one, "LastUpdatedTimestamp")).collect();
@@ -211,7 +212,7 @@ async fn list_resources(call: Call) -> Result<Value> {
 
 async fn list_exports(call: Call) -> Result<Value> {
     let request = Request::new(call)?;
-    let exports = request.state().await?.exports()?;
+    let exports = request.records().await?.exports()?;
     let (exports, next) = request.page(exports, |export| export.output.export_name.clone().unwrap_or_default());
     let exports = exports.iter().map(|export| {
         json!({"ExportingStackId": export.stack_id, "Name": export.output.export_name, "Value": export.output.value_for(&request.caller)})
@@ -222,7 +223,7 @@ async fn list_exports(call: Call) -> Result<Value> {
 async fn list_imports(call: Call) -> Result<Value> {
     let request = Request::new(call)?;
     let name = required(request.members.export_name.as_deref(), "ExportName")?;
-    let importers = request.state().await?.importers(name)?;
+    let importers = request.records().await?.importers(name)?;
     if importers.is_empty() {
         return Err(invalid(format!("Export '{name}' is not imported by any stack.")));
     }

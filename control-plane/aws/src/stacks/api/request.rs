@@ -6,7 +6,7 @@ use serde::Deserialize;
 use serde_json::Value;
 use sluice_admin::StackCaller;
 use sluice_cloudformation::Dialect;
-use sluice_model::level;
+use sluice_model::{level, owner::NameUse};
 
 use crate::{
     client::AdminClient,
@@ -16,7 +16,7 @@ use crate::{
         errors::invalid,
         plan::{self, AUTO_EXPAND, IAM, NAMED_IAM, Proposal, nested::Nesting, source},
         record::{OnFailure, Stack, StackOperation, Version},
-        store::State,
+        store::{Records, State, Target},
     },
 };
 
@@ -109,16 +109,21 @@ impl Request {
         Ok(Self { caller: admin.channel().stack_caller(), admin, region, members })
     }
 
-    pub(super) async fn state(&self) -> Result<State> {
-        State::read_as(&self.caller).await
+    pub(super) async fn records(&self) -> Result<Records> {
+        Records::read_as(&self.caller).await
+    }
+
+    /// Returns the existing stack that the request changes.
+    pub(super) fn target(&self) -> Result<Target<'_>> {
+        Ok(Target::new(self.stack_name()?, NameUse::Edit))
     }
 
     pub(super) fn stack_name(&self) -> Result<&str> {
         required(self.members.stack(), "StackName")
     }
 
-    pub(super) fn stack(&self, state: &State) -> Result<Stack> {
-        state.require(&self.caller, self.stack_name()?)
+    pub(super) fn stack(&self, records: &Records) -> Result<Stack> {
+        records.require(&self.caller, self.stack_name()?)
     }
 
     pub(super) fn token(&self) -> Option<&str> {

@@ -11,7 +11,7 @@ use crate::{
         lifecycle::{self, Retained},
         plan::{self, AUTO_EXPAND},
         record::{Stack, StackOperation, Status},
-        store::{State, Transaction},
+        store::{State, Target, Transaction},
     },
 };
 
@@ -30,7 +30,8 @@ pub(super) const OPERATIONS: &[Operation] = operations! {
 async fn create(call: Call) -> Result<Value> {
     let request = Request::new(call)?;
     request.caller.require_write()?;
-    let (state, name) = (request.state().await?, request.stack_name()?);
+    let state = request.records().await?.own_state();
+    let name = request.stack_name()?;
     match state.find(&request.caller, name)? {
         Some(stack) if lifecycle::is_retry(&stack, request.token()) => Ok(json!({"StackId": stack.id})),
         Some(_) => Err(lifecycle::already_exists(name)),
@@ -38,7 +39,7 @@ async fn create(call: Call) -> Result<Value> {
             let mut stack = lifecycle::new_stack(&state, name, request.region.as_deref())?;
             stack.termination_protection = request.members.enable_termination_protection.unwrap_or_default();
             stack.timeout_minutes = request.members.timeout_in_minutes.filter(|minutes| *minutes > 0);
-            deploy(&request, state, stack).await
+            deploy(&request, state, stack, None).await
         }
     }
 }
@@ -46,16 +47,16 @@ async fn create(call: Call) -> Result<Value> {
 async fn update(call: Call) -> Result<Value> {
     let request = Request::new(call)?;
     request.caller.require_write()?;
-    let state = request.state().await?;
+    let (state, warning) = request.records().await?.select(&request.caller, request.target()?)?;
     let stack = request.stack(&state)?;
     if stack.updated_ms.is_some() && lifecycle::is_retry(&stack, request.token()) {
         return Ok(json!({"StackId": stack.id}));
     }
     lifecycle::check_updatable(&stack)?;
-    deploy(&request, state, stack).await
+    deploy(&request, state, stack, warning).await
 }
 
-async fn deploy(request: &Request, state: State, planned: Stack) -> Result<Value> {
+async fn deploy(request: &Request, state: State, planned: Stack, warning: Option<String>) -> Result<Value> {
     let (caller, options) = (&request.caller, request.options(None)?);
     let proposal = request.proposal(state, &planned).await?;
     let may_expand = proposal.version.capabilities.iter().any(|name| name == AUTO_EXPAND);
@@ -66,7 +67,8 @@ async fn deploy(request: &Request, state: State, planned: Stack) -> Result<Value
     if plan.changes.is_none() {
         return Err(invalid("No updates are to be performed."));
     }
-    Transaction::run(caller, |transaction| {
+    Transaction::run(caller, Target::Planned(&planned), |transaction| {
+        transaction.warning.clone_from(&warning);
         let mut stack = lifecycle::reload(&transaction.state, caller, &planned)?.unwrap_or_else(|| planned.clone());
         transaction.put_definition(&stack, &plan.version.definition, &plan.definition, &plan.artifacts);
         lifecycle::deploy(transaction, caller, &mut stack, plan.version.clone(), options.clone())?;
@@ -83,9 +85,7 @@ async fn delete(call: Call) -> Result<()> {
         Some("FORCE_DELETE_STACK") if named.is_empty() => Retained::Failed,
         Some(_) => return Err(invalid("DeletionMode must be STANDARD, or FORCE_DELETE_STACK without RetainResources")),
     };
-    lifecycle::delete(&request.caller, request.stack_name()?, retained, request.token().map(str::to_owned))
-        .await
-        .map(drop)
+    lifecycle::delete(&request.caller, request.target()?, retained, request.token().map(str::to_owned)).await.map(drop)
 }
 
 async fn cancel_update(call: Call) -> Result<()> {
@@ -103,7 +103,7 @@ async fn roll_back_failed(call: Call) -> Result<Value> {
 /// Starts the rollback of a stack that has one of the statuses `from`.
 async fn roll_back(call: Call, operation: &str, from: &[Status]) -> Result<Value> {
     let request = Request::new(call)?;
-    Transaction::run(&request.caller, |transaction| {
+    Transaction::run(&request.caller, request.target()?, |transaction| {
         let mut stack = request.stack(&transaction.state)?;
         if from.contains(&stack.status) {
             let options =
@@ -126,7 +126,7 @@ async fn roll_back(call: Call, operation: &str, from: &[Status]) -> Result<Value
 async fn protect(call: Call) -> Result<Value> {
     let request = Request::new(call)?;
     let is_enabled = required(request.members.enable_termination_protection, "EnableTerminationProtection")?;
-    Transaction::run(&request.caller, |transaction| {
+    Transaction::run(&request.caller, request.target()?, |transaction| {
         let stack = Stack { termination_protection: is_enabled, ..request.stack(&transaction.state)? };
         if matches!(stack.status, Status::DeleteInProgress | Status::DeleteComplete) {
             return Err(invalid(format!("Termination protection cannot be updated in status {}", stack.status)));
@@ -136,7 +136,7 @@ async fn protect(call: Call) -> Result<Value> {
         }
         let verb = if is_enabled { "enable" } else { "disable" };
         transaction.summary = format!("{verb} termination protection of stack {}", stack.name);
-        transaction.put_stack(&stack);
+        transaction.put_edited_stack(&stack)?;
         Ok(json!({"StackId": stack.id}))
     })
     .await
@@ -144,7 +144,7 @@ async fn protect(call: Call) -> Result<Value> {
 
 async fn get_policy(call: Call) -> Result<()> {
     let request = Request::new(call)?;
-    request.stack(&request.state().await?).map(drop)
+    request.stack(&request.records().await?).map(drop)
 }
 
 async fn set_policy(_: Call) -> Result<()> {

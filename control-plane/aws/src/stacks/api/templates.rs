@@ -29,7 +29,7 @@ pub(super) const OPERATIONS: &[Operation] = operations! {
 /// Returns the template of a stack or change set. A stack has none before its first change set is executed, or once it is deleted.
 async fn stored(request: &Request) -> Result<Option<(Definition, Version)>> {
     request.caller.require_deployer()?;
-    let state = request.state().await?;
+    let state = request.records().await?;
     let (version, stack) = match request.members.change_set_name {
         Some(_) => change_sets::require(request, &state).map(|(stack, change_set)| (change_set.version, stack))?,
         None => request.stack(&state).map(|stack| (stack.version.clone(), stack))?,

@@ -9,7 +9,6 @@ use regex::Regex;
 use serde_json::Value;
 use sluice_cloudformation::{Resource, Sensitivity, StackOutput, Values};
 use sluice_model::AwsAccount;
-use sluice_proto::model::Function;
 
 use super::{properties::settings, template::LIST_ATTRIBUTES};
 use crate::stacks::{evaluation::Evaluation, resource_type::Properties, store::State};
@@ -68,10 +67,7 @@ impl OwnFunctions {
                     .get("DefinitionSubstitutions")
                     .and_then(|all| all.get(name.strip_prefix("${")?.strip_suffix('}')?)?.as_str());
                 let name = substitution.unwrap_or(name);
-                if self.types.contains_key(name)
-                    || self.custom_names.contains(name)
-                    || state.0.document::<Function>(name).is_some()
-                {
+                if self.types.contains_key(name) || self.custom_names.contains(name) || state.function(name).is_some() {
                     let remedy = if properties.contains_key("ScheduleExpression") {
                         SCHEDULE_REMEDY
                     } else if (path.starts_with(&["LambdaConfig"]) && !properties.contains_key("ApiId"))

@@ -104,8 +104,8 @@ impl Parent<'_> {
         marks: &'a Marks,
     ) -> BoxFuture<'a, Result<Option<Plan>>> {
         Box::pin(async move {
-            let (mut nesting, state) = (self.nesting.for_child()?, State::read_as(self.caller).await?.within(child));
-            let client = self.admin.channel().outside().in_region(Some(&child.region)).within(state.0.team());
+            let (mut nesting, state) = (self.nesting.for_child()?, State::read_for(self.caller, child).await?);
+            let client = self.admin.channel().outside().in_region(Some(&child.region)).for_owner(&state.owner());
             drop(state);
             let text = source::read_template(&client, properties["TemplateURL"].as_str().unwrap_or_default()).await?;
             let mut document = parse_template(text.clone(), Dialect::Aws).await?;

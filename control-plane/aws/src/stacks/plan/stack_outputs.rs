@@ -29,7 +29,7 @@ pub(super) async fn read(
     }
     let document = document.clone();
     let template = blocking(move || Template::new(&document, inputs).map_err(template_error)).await?;
-    let state = State::read_as(caller).await?.within(stack);
+    let state = State::read_for(caller, stack).await?;
     let outputs = template.stack_outputs().iter();
     outputs.map(|one| read_one(&state, caller, stack, &one.stack, one.region.as_deref(), &one.key)).collect()
 }
@@ -71,10 +71,11 @@ fn read_one(
         )));
     }
     let expected_region = region.unwrap_or(&stack.region);
-    let other = state
-        .stack_of_any_team(name)?
-        .filter(|other| other.id != stack.id && other.region == expected_region && state.may_read(stack, &other.key))
-        .ok_or_else(|| invalid(format!("{FUNCTION}: no other stack named {name} found in {expected_region}")))?;
+    let other =
+        state
+            .referenced_stack(name)?
+            .filter(|other| other.id != stack.id && other.region == expected_region)
+            .ok_or_else(|| invalid(format!("{FUNCTION}: no other stack named {name} found in {expected_region}")))?;
     let arn = stack_arn(&state.account(None), &other.name, &other.key);
     caller.check_action(&state.0, "cloudformation:DescribeStacks", &arn)?;
     let output = other.outputs.into_iter().find(|output| output.key == key);

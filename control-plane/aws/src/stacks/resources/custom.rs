@@ -10,7 +10,7 @@
 //!
 //! AWS: "CloudFormation custom resource request and response reference".
 
-mod generated;
+pub(super) mod generated;
 pub(in crate::stacks) mod provider;
 pub(in crate::stacks) mod request;
 mod response;

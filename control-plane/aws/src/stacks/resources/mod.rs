@@ -5,6 +5,8 @@
 mod apis;
 mod bootstrap;
 pub(super) mod custom;
+#[cfg(test)]
+mod declared_references;
 mod domains;
 mod http_routes;
 mod iam;

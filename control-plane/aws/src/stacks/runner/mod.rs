@@ -19,6 +19,7 @@ use std::{
 
 use futures_util::FutureExt as _;
 use sluice_identity::Backoff;
+use sluice_model::owner::Owner;
 use tokio::task::JoinSet;
 use tracing::warn;
 
@@ -27,7 +28,7 @@ use super::{
     context::Engine,
     errors::message,
     record::Stack,
-    store::{DEFERRED, DELETED, RUNNING, State, Transaction},
+    store::{DEFERRED, DELETED, RUNNING, Records, State, Transaction},
 };
 use crate::error::Result;
 
@@ -46,7 +47,7 @@ const DELETED_STACKS_MAX: usize = 100;
 
 /// Runs stacks whenever this node is the leader. May be dropped at any time.
 pub(crate) async fn supervise(engine: Engine) {
-    let (mut tasks, mut active) = (JoinSet::new(), BTreeMap::<String, Option<String>>::new());
+    let (mut tasks, mut active) = (JoinSet::new(), BTreeMap::<String, Owner>::new());
     let mut waits_checked = Instant::now();
     let mut changes = engine.store().changes();
     let mut is_idle = false;
@@ -65,19 +66,19 @@ pub(crate) async fn supervise(engine: Engine) {
                 warn!(error = message(&error), "cannot remove the records of a deleted stack");
             }
         }
-        let Ok(state) = engine.state() else { continue };
+        let Ok(records) = engine.records() else { continue };
         let mut slots = engine.outside_waits.slots(&active);
-        let (mut keys, mut queued) = (state.stack_keys(RUNNING), Vec::new());
+        let (mut keys, mut queued) = (records.stack_keys(RUNNING), Vec::new());
         let checks_waits = waits_checked.elapsed() >= WAIT_INTERVAL;
         if checks_waits {
-            keys.extend(due_cleanups(&state));
+            keys.extend(due_cleanups(&records));
         }
         keys.retain(|key| !active.contains_key(key));
         for key in keys {
-            let team = state.team_of(&key);
-            if slots.admits(&team, 1) {
-                slots.add(&team, 1);
-                active.insert(key.clone(), team);
+            let owner = records.state_of(&key).owner();
+            if slots.admits(&owner, 1) {
+                slots.add(&owner, 1);
+                active.insert(key.clone(), owner);
                 tasks.spawn(run_until_idle(engine.clone(), key));
             } else {
                 queued.push(key);
@@ -94,16 +95,16 @@ pub(crate) async fn supervise(engine: Engine) {
     }
 }
 
-fn due_cleanups(state: &State) -> Vec<String> {
-    let stacks = state.stack_keys(DEFERRED).into_iter().filter_map(|key| state.stack_by_key(&key).ok().flatten());
-    stacks.filter(|stack| state.is_cleanup_due(stack)).map(|stack| stack.key).collect()
+fn due_cleanups(records: &Records) -> Vec<String> {
+    let stacks = records.stack_keys(DEFERRED).into_iter().filter_map(|key| records.stack_by_key(&key).ok().flatten());
+    stacks.filter(|stack| records.state_of(&stack.key).is_cleanup_due(stack)).map(|stack| stack.key).collect()
 }
 
 /// Adds [`QUEUED`] to the status reasons of stacks that have no runner. The runner removes it.
 async fn report_queued(engine: &Engine, keys: Vec<String>) -> Result<()> {
     let mut reports = 0;
     for key in keys {
-        let mut transaction = Transaction::new(engine.state()?);
+        let mut transaction = Transaction::new(engine.state(&key)?);
         let Some(mut stack) = transaction.state.stack_by_key(&key)? else { continue };
         let (status, reason) = (stack.status, stack.reason.clone().unwrap_or_default());
         if !status.is_running() || reason.starts_with(QUEUED) {
@@ -151,16 +152,16 @@ async fn run_until_idle(engine: Engine, key: String) -> String {
 }
 
 async fn purge_oldest(engine: &Engine) -> Result<()> {
-    let state = engine.state()?;
-    let keys = state.stack_keys(DELETED);
+    let records = engine.records()?;
+    let keys = records.stack_keys(DELETED);
     if keys.len() <= DELETED_STACKS_MAX {
         return Ok(());
     }
-    let mut stacks: Vec<_> = keys.iter().filter_map(|key| state.stack_by_key(key).ok().flatten()).collect();
+    let mut stacks: Vec<_> = keys.iter().filter_map(|key| records.stack_by_key(key).ok().flatten()).collect();
     stacks.sort_by_key(|stack| stack.deleted_ms);
     // One operation can delete many nested stacks.
     for oldest in stacks.iter().take(keys.len() - DELETED_STACKS_MAX) {
-        let mut transaction = Transaction::new(engine.state()?);
+        let mut transaction = Transaction::new(engine.state(&oldest.key)?);
         transaction.purge(oldest);
         engine.store().commit(transaction.rows).await?;
     }

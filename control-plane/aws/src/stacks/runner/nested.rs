@@ -27,7 +27,7 @@ use crate::{
         },
         resource_type::{Physical, StepError},
         resources::nested::timeout_minutes,
-        store::{State, Transaction, stack_arn},
+        store::{State, Target, Transaction, stack_arn},
     },
 };
 
@@ -46,7 +46,7 @@ impl Run {
         let siblings = self.instances.get(&new.logical_id).map_or(&[][..], Vec::as_slice);
         let is_undeleted = |one: &&Instance| !matches!(one.status, Status::DeleteInProgress | Status::DeleteFailed);
         let mut instance = siblings.iter().filter(is_undeleted).rfind(|one| one.is_nested()).unwrap_or(&new).clone();
-        let child = self.engine.state()?.child(&instance)?;
+        let child = self.state()?.child(&instance)?;
         let operation = child.as_ref().and_then(|child| child.operation.parent.clone());
         let is_started = operation.as_ref().is_some_and(|operation| operation.id == self.stack.operation.id);
         if is_started && matches!(instance.status, Status::CreateComplete | Status::UpdateComplete) {
@@ -87,8 +87,7 @@ impl Run {
 
     /// Plans a child, and starts its operation unless it is up to date.
     async fn start_deployment(&self, instance: &Instance, marks: &Marks) -> Result<(), StepError> {
-        let (state, properties) =
-            (self.engine.state()?.within(&self.stack), Value::Object(instance.settings.properties()));
+        let (state, properties) = (self.state()?, Value::Object(instance.settings.properties()));
         let child = match state.child(instance)? {
             Some(child) if child.is_run_by_parent() => child,
             Some(child) => lifecycle::check_updatable(&child).map(|()| child)?,
@@ -129,7 +128,7 @@ impl Run {
 
     /// Rolls a child back, if the failed update has changed it.
     pub(super) async fn restore_child(&mut self, mut instance: Instance, target: Settings) -> Result<Outcome> {
-        let changed = self.engine.state()?.child(&instance)?.filter(|child| {
+        let changed = self.state()?.child(&instance)?.filter(|child| {
             child.previous.is_some() && child.operation.parent.as_ref().is_some_and(|one| one.epoch == self.stack.epoch)
         });
         let is_untouched = std::mem::replace(&mut instance.settings, target) == instance.settings;
@@ -159,12 +158,7 @@ impl Run {
 
     /// Returns whether a child has an operation that waits for this stack.
     pub(super) fn has_waiting_child(&self, instance: &Instance) -> bool {
-        self.engine
-            .state()
-            .and_then(|state| state.child(instance))
-            .ok()
-            .flatten()
-            .is_some_and(|one| one.is_run_by_parent())
+        self.state().and_then(|state| state.child(instance)).ok().flatten().is_some_and(|one| one.is_run_by_parent())
     }
 
     /// Runs the rest of a child's operation, which is its cleanup unless a backup was restored.
@@ -180,7 +174,7 @@ impl Run {
 
     /// Deletes the child of an instance, if it has one. Returns the step's error.
     pub(super) async fn delete_child(&mut self, instance: &Instance) -> Result<Option<StepError>> {
-        let Some(child) = self.engine.state()?.child(instance)? else { return Ok(None) };
+        let Some(child) = self.state()?.child(instance)? else { return Ok(None) };
         if !(child.is_run_by_parent() && child.status == Status::DeleteInProgress) {
             // In a rollback, the child retains only what the rollback of its own creation would.
             let undoes = self.stack.status.is_rollback() || self.stack.operation.on_failure == OnFailure::Delete;
@@ -219,7 +213,7 @@ impl Run {
         action: &str,
         start: impl Fn(&mut Transaction, &StackCaller, &mut Stack, StackOperation) -> Result<()>,
     ) -> Result<(), StepError> {
-        let arn = stack_arn(&self.engine.state()?.account(None), &planned.name, &planned.key);
+        let arn = stack_arn(&self.state()?.account(None), &planned.name, &planned.key);
         let caller = self.context(instance)?.admin(&format!("cloudformation:{action}"), &arn)?.channel().stack_caller();
         let options = StackOperation {
             parent: Some(ParentOperation { id: self.stack.operation.id.clone(), epoch: self.stack.epoch }),
@@ -227,7 +221,7 @@ impl Run {
             on_failure: OnFailure::DoNothing,
             ..StackOperation::default()
         };
-        let committed = Transaction::run(&caller, |transaction| {
+        let committed = Transaction::run(&caller, Target::Planned(planned), |transaction| {
             self.renew_lease(transaction)?;
             let mut child = lifecycle::reload(&transaction.state, &caller, planned)?.unwrap_or_else(|| planned.clone());
             start(transaction, &caller, &mut child, options.clone())
@@ -240,7 +234,7 @@ impl Run {
         Box::pin(async move {
             let key = key_of(instance.physical_id());
             loop {
-                let child = State(self.engine.store().fresh_snapshot().await?).stack_by_key(key)?;
+                let child = self.engine.fresh_state(key).await?.stack_by_key(key)?;
                 let child = child.ok_or_else(|| invalid(format!("{}: {LOST}", instance.logical_id)))?;
                 let awaits_cleanup = matches!(
                     child.status,

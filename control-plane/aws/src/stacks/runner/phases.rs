@@ -30,7 +30,7 @@ const CAUSE_CHARS_MAX: usize = 800;
 impl Run {
     pub(super) async fn run_phase(&mut self) -> Result<()> {
         let status = self.stack.status;
-        if self.stack.operation.generation != self.engine.state()?.generation() {
+        if self.stack.operation.generation != self.state()?.generation() {
             let reason = "The operation was stopped, because the cluster was restored from a backup";
             for instance in self.waiting_children() {
                 self.finish_child(&instance).await?;
@@ -96,7 +96,7 @@ impl Run {
     }
 
     async fn evaluation(&self) -> Result<Evaluation> {
-        let (state, stack) = (self.engine.state()?, self.stack.clone());
+        let (state, stack) = (self.state()?, self.stack.clone());
         blocking(move || {
             let definition = state.definition(&stack, &stack.version.definition)?;
             let definition = definition.ok_or_else(|| invalid("The stack's template is missing"))?;
@@ -157,7 +157,7 @@ impl Run {
 
     /// Fails if the operation was cancelled or has timed out.
     fn check_continues(&self) -> Result<()> {
-        let (state, operation) = (self.engine.state()?, &self.stack.operation);
+        let (state, operation) = (self.state()?, &self.stack.operation);
         self.check_unchanged(&state)?;
         let minutes = state.0.now_ms().saturating_sub(operation.started_ms) / 60_000;
         if self.stack.status == Status::CreateInProgress
@@ -173,7 +173,7 @@ impl Run {
         let gateway = Gateway::find(&admin).await?;
         let instances =
             evaluation.template.resources().iter().filter_map(|resource| self.current(&resource.logical_id));
-        Ok(outputs::evaluate(&self.engine.state()?, evaluation, instances, &gateway)?)
+        Ok(outputs::evaluate(&self.state()?, evaluation, instances, &gateway)?)
     }
 
     /// Waits briefly until data nodes serve the changes so far.
@@ -214,7 +214,7 @@ impl Run {
             };
             obsolete.push((instance.clone(), policy != Retention::Delete && instance.is_usable()));
         }
-        let state = self.engine.state()?;
+        let state = self.state()?;
         let mut awaited = self.declared_stages(&state, &in_template)?;
         awaited.retain(|stage| state.serves_baseline(stage));
         self.awaited.clone_from(&awaited);
@@ -344,7 +344,7 @@ impl Run {
         let (mut failed, mut needed) = (BTreeSet::new(), BTreeSet::new());
         let mut instances = dependencies_first(instances, |(instance, _)| &instance.settings);
         while let Some((instance, is_retained)) = instances.pop() {
-            self.check_unchanged(&self.engine.state()?)?;
+            self.check_unchanged(&self.state()?)?;
             let (id, dependencies) = (instance.logical_id.clone(), instance.settings.dependencies.clone());
             if is_retained {
                 self.release(instance).await?;

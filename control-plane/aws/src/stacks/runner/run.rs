@@ -51,14 +51,14 @@ impl Run {
     ) -> Result<Option<Self>> {
         let running =
             |state: &State| -> Result<_> { Ok(state.stack_by_key(key)?.filter(|stack| has_work(state, stack))) };
-        let state = State(engine.store().fresh_snapshot().await?);
+        let state = engine.fresh_state(key).await?;
         if running(&state)?.is_none() {
             return Ok(None);
         }
         let (lease, change) = state.0.take_lease(key);
         engine.store().commit(vec![change]).await?;
         // No former runner can commit from here on, so the receipts are final.
-        let state = State(engine.store().fresh_snapshot().await?);
+        let state = engine.fresh_state(key).await?;
         let Some(stack) = running(&state)? else { return Ok(None) };
         let (mut instances, mut last_sequence) = (BTreeMap::<_, Vec<_>>::new(), 0);
         for mut instance in state.instances(&stack)? {
@@ -79,6 +79,10 @@ impl Run {
             awaited: Vec::new(),
             lease,
         }))
+    }
+
+    pub(super) fn state(&self) -> Result<State> {
+        self.engine.state(&self.stack.key)
     }
 
     /// Returns the instance that a logical ID refers to.
@@ -109,7 +113,7 @@ impl Run {
     pub(super) async fn commit<T>(&self, build: impl Fn(&mut Transaction) -> Result<T>) -> Result<T> {
         let mut retries = 0;
         loop {
-            let mut transaction = Transaction::new(self.engine.state()?);
+            let mut transaction = Transaction::new(self.state()?);
             self.renew_lease(&mut transaction)?;
             let result = build(&mut transaction)?;
             match self.engine.store().commit(transaction.rows).await {
@@ -199,13 +203,13 @@ impl Run {
 
     /// Returns whether the current step on `instance` has changed the configuration.
     pub(super) fn has_receipt(&self, instance: &Instance) -> Result<bool> {
-        Ok(self.engine.state()?.0.receipt(&instance.owner(&self.stack)).is_some())
+        Ok(self.state()?.0.receipt(&instance.owner(&self.stack)).is_some())
     }
 
     /// Returns whether the instance's object was deleted, even if another one has its name now.
     pub(super) fn is_lost(&self, instance: &Instance) -> Result<bool> {
         let Some(row) = own_row(instance) else { return Ok(false) };
-        Ok(self.engine.state()?.0.owner(row.table(), &row.key) != Some(instance.owner(&self.stack)))
+        Ok(!self.state()?.0.is_created_by(&instance.owner(&self.stack), &row))
     }
 }
 

@@ -7,7 +7,7 @@ use std::{
     sync::{Arc, Mutex, MutexGuard, PoisonError},
 };
 
-use sluice_model::fair_share::FairShare;
+use sluice_model::{fair_share::FairShare, owner::Owner};
 
 const SLOTS: u64 = 16;
 
@@ -35,10 +35,10 @@ impl OutsideWaits {
         OutsideWait(self.clone(), stack_key.to_owned())
     }
 
-    /// Returns the slots that the `active` stacks take, by team.
-    pub(super) fn slots(&self, active: &BTreeMap<String, Option<String>>) -> FairShare<Option<String>> {
+    /// Returns the slots that the `active` stacks take, by owner.
+    pub(super) fn slots(&self, active: &BTreeMap<String, Owner>) -> FairShare<Owner> {
         let (mut slots, waiting) = (FairShare::new(SLOTS), self.stacks());
-        active.iter().filter(|(key, _)| !waiting.contains_key(*key)).for_each(|(_, team)| slots.add(team, 1));
+        active.iter().filter(|(key, _)| !waiting.contains_key(*key)).for_each(|(_, owner)| slots.add(owner, 1));
         slots
     }
 }

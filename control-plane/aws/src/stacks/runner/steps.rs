@@ -63,7 +63,7 @@ impl Run {
         let former = self.instances.get(&new.logical_id).and_then(|siblings| siblings.iter().rfind(fits)).cloned();
         // The properties of a version do not identify its code.
         let Some(mut former) = former.filter(|_| new.resource_type != "AWS::Lambda::Version") else { return Ok(None) };
-        if self.engine.state()?.0.read(|view| view.level()) < level::FOURTH || self.is_lost(&former)? {
+        if self.state()?.0.read(|view| view.level()) < level::FOURTH || self.is_lost(&former)? {
             return Ok(None);
         }
         if former.reinstated.is_none_or(|(epoch, _)| epoch != self.stack.epoch) {

@@ -2,13 +2,13 @@
 
 use sluice_proto::raft::Table;
 
-use super::{ROWS_MAX, State};
+use super::{ROWS_MAX, Records};
 use crate::{
     error::Result,
     stacks::record::{Instance, Stack, Status, key_of},
 };
 
-impl State {
+impl Records {
     /// Returns the stacks that contain `stack`, ending with the root.
     pub(in crate::stacks) fn ancestors(&self, stack: &Stack) -> Vec<Stack> {
         let parent = |stack: &Stack| self.stack_by_key(key_of(stack.parent_id.as_deref()?)).ok().flatten();

@@ -25,7 +25,7 @@ pub(super) fn add_rows(view: &StateView, caller_team: Option<&str>, test: &mut T
         None if request.api_id.is_empty() => {
             objects.iter().find(|(table, ..)| *table == Table::Function).map(|(_, owner, _)| owner.team.clone())
         }
-        None => view.owner_of(Table::RestApi, &[&stage.api_id]),
+        None => Some(view.ownership(Table::RestApi, &stage.api_id).team),
     };
     objects.push((
         Table::RestApi,
@@ -48,6 +48,11 @@ pub(super) fn add_rows(view: &StateView, caller_team: Option<&str>, test: &mut T
     let teams: BTreeSet<_> =
         objects.iter().map(|(_, ownership, _)| ownership.team.as_str()).filter(|name| !name.is_empty()).collect();
     for name in teams {
-        test.rows.extend(view.team_settings(name).map(|team| row(Table::Team, &[name], team.encode_to_vec())));
+        let Some(team) = view.team_settings(name) else { continue };
+        test.rows.push(row(Table::Team, &[name], team.encode_to_vec()));
+        if let Some(credential) = team.default_credential.as_deref() {
+            let stored = view.all_owners().get(Table::Credential, &[credential]);
+            test.rows.extend(stored.map(|stored| row(Table::Credential, &[credential], stored.bytes.to_vec())));
+        }
     }
 }

@@ -40,6 +40,8 @@ async fn every_method_that_changes_something_leaves_an_entry_that_says_what() {
             ("Grants", _) => grant(&port, path).await,
             ("Backups", _) => keep_backups(&port, path).await,
             ("Usage", _) => keep_usage(&port, path).await,
+            // This needs data nodes. tests/aws/limits/test_caller_erasure.py checks its entry.
+            ("Callers", _) => continue,
             ("Functions", "UploadCode") => {
                 let chunk = crate::services::functions::tests::code::zip_of(&[("bootstrap", b"")]);
                 let request = sluice_proto::admin::UploadCodeRequest { chunk, ..Default::default() };

@@ -4,12 +4,9 @@ use std::collections::BTreeMap;
 
 use sluice_model::{Diagnostic, owner::PLATFORM};
 use sluice_plan::{StateView, document::read, team::grant_fits};
-use sluice_proto::{
-    model::{IamAccessKey, IamPolicy, IamUser},
-    raft::Table,
-};
+use sluice_proto::model::{IamAccessKey, IamPolicy, IamUser};
 
-use crate::access::grants;
+use crate::access::grants::{self, Grantee};
 
 pub(super) fn detect(view: &StateView) -> Vec<Diagnostic> {
     let (mut problems, mut policies) = (Vec::new(), BTreeMap::new());
@@ -38,7 +35,7 @@ pub(super) fn detect(view: &StateView) -> Vec<Diagnostic> {
         let attached = attached_policies.iter().filter_map(|name| read::by_id::<IamPolicy>(view, name));
         policies.extend(attached.map(|policy| (format!("policy {}", policy.policy_name), policy.policy_document)));
         policies.extend(inline_policies.into_iter().map(|(name, text)| (format!("user {user} policy {name}"), text)));
-        let owner = view.owner(Table::IamUser, user);
+        let owner = Grantee::User(user).owner(view);
         if !grant_fits(&grant, &owner) {
             let message = format!("the key's grant does not match its user {user}, which belongs to {owner}");
             let team = if grant.team.is_empty() { PLATFORM } else { &grant.team };

@@ -10,10 +10,12 @@ mod caller_plans;
 mod certificates;
 pub(super) mod cluster_time;
 mod confinement;
+mod deleted_teams;
 mod foreign_accounts;
 mod log_groups;
 mod management_grants;
 mod nodes;
+mod shared_credentials;
 mod shares;
 mod slow_links;
 mod stages;
@@ -62,15 +64,17 @@ fn detect<R: Replica>(admin: &Admin<R>, view: &View<R::Tables>) -> Vec<Diagnosti
     problems.extend(admin.tools.function_problems(view));
     problems.extend(crate::services::event_sources::problems(view, &*admin.sessions));
     // The detectors after this block concern the whole cluster, and may name any team's objects.
-    if let Some(team) = view.team() {
-        problems.extend(nodes::detect_for_team(view, team, &admin.sessions.nodes()));
+    if view.team().is_some() {
+        problems.extend(nodes::detect_for_team(view, &admin.sessions.nodes()));
         return problems;
     }
     problems.extend(crate::services::backups::schedule::problems(view, admin.replica.clock_ms()));
     problems.extend(cluster_time::detect(&admin.replica));
     problems.extend(management_grants::detect(view));
+    problems.extend(deleted_teams::detect(view));
     problems.extend(sluice_plan::team::unreviewed_callers(view));
     problems.extend(team_limits::detect(view));
+    problems.extend(shared_credentials::detect(view));
     problems.extend(shares::detect(view));
     problems.extend(nodes::detect(admin, view));
     problems.extend(slow_links::detect(admin, view));

@@ -59,9 +59,9 @@ pub(super) fn detect<R: Replica>(admin: &Admin<R>, view: &View<R::Tables>) -> Ve
     problems
 }
 
-/// Returns the problems that data nodes report about the functions that `team` owns.
-pub(super) fn detect_for_team(view: &StateView, team: &str, lines: &[NodeLine]) -> Vec<Diagnostic> {
-    let owns = |function: &str| view.ownership(Table::Function, function).team == team;
+/// Returns the problems that data nodes report about the functions that the team of `view` owns.
+pub(super) fn detect_for_team(view: &StateView, lines: &[NodeLine]) -> Vec<Diagnostic> {
+    let owns = |function: &str| view.owns(Table::Function, function);
     // An error has the form `[function ]NAME: CAUSE`.
     let is_own =
         |error: &str| error.split_once(": ").is_some_and(|(name, _)| owns(name.trim_start_matches("function ")));

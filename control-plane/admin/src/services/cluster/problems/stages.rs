@@ -18,7 +18,9 @@ pub(super) fn detect<R: Replica>(admin: &Admin<R>, view: &View<R::Tables>) -> Ve
     let disabled = disabled.map(|found| Diagnostic { severity: Severity::Error, at: "functions".to_owned(), ..found });
     let mut problems = Vec::new();
     // All callers share the cache of reviews, so it must not be filled from one team's view.
-    for (name, review) in admin.tools.stage_reviews.review_all(&view.unscoped(), &key) {
+    for (name, review) in
+        admin.tools.stage_reviews.review_all(&view.for_reader(&sluice_model::owner::ReadScope::AllOwners), &key)
+    {
         let [api_id, stage] = &name[..] else { continue };
         if !read::api_exists(view, api_id) {
             continue;

@@ -59,8 +59,14 @@ fn applied_elsewhere(admin: &Admin, objects: Vec<Object>) -> Command {
     let files = sluice_plan::files::Files::new(objects, sluice_plan::files::SecretMode::Compare);
     let mut ids = sluice_plan::document::ids::Ids::for_request("other", &new_request_id());
     let tables = admin.replica.tables();
-    let planned =
-        sluice_plan::files::plan_files(&sluice_state::View(tables), &admin.tools, &mut ids, &stamp, &files).unwrap();
+    let planned = sluice_plan::files::plan_files_for_owner(
+        &sluice_state::OwnerView::new(&sluice_state::View(tables)),
+        &admin.tools,
+        &mut ids,
+        &stamp,
+        &files,
+    )
+    .unwrap();
     sluice_plan::command::change(stamp, planned.rows)
 }
 

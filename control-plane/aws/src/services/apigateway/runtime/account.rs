@@ -42,7 +42,7 @@ async fn get(call: Call) -> Result<Value> {
 async fn read(admin: &AdminClient, caller: &StackCaller) -> Result<Account> {
     let mut account: Account = admin.find(&[ACCOUNT_ID]).await?.unwrap_or_default();
     if let Some(team) = caller.team() {
-        let stored = caller.snapshot().await?.read(|view| view.unscoped().get(Table::TeamLoggingRole, &[team]));
+        let stored = caller.snapshot().await?.read(|view| view.all_owners().get(Table::TeamLoggingRole, &[team]));
         let arn = stored.map(|stored| String::from_utf8_lossy(&stored.bytes).into_owned());
         account.cloudwatch_role_arn = arn.filter(|arn| !arn.is_empty());
     }

@@ -5,6 +5,7 @@ use std::collections::BTreeMap;
 use serde::Deserialize;
 use serde_json::{Value, json};
 use sluice_proto::model::Layer;
+use tonic::Code;
 
 use super::{LayerTarget, missing};
 use crate::{
@@ -92,6 +93,15 @@ async fn update(call: Call) -> Result<Value> {
 
 async fn delete(call: Call) -> Result<Value> {
     let target = LayerTarget::from_call(&call).await?;
+    // The document outlives the resource only so that no version number is used twice.
+    let found = target.admin.find_named::<Layer>(&target.name).await?;
+    if let Some(found) = found.filter(|found| exists(&found.document) && found.document.last_version.is_none()) {
+        match target.admin.delete_version::<Layer>(&[&target.name], found.version).await {
+            // Another client has changed the layer, and may have published a version.
+            Err(error) if error.is(Code::Aborted) => {}
+            result => return result.map(|()| describe(&target, &found.document, "Deleting")),
+        }
+    }
     let mut deleted = Layer::default();
     let edit = |layer: &mut Layer| {
         let empty =

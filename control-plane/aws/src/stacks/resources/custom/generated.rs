@@ -13,7 +13,7 @@ use crate::stacks::{
 };
 
 /// A row's name only selects the service of its operations.
-const TYPES: &[(&str, Row)] = &[
+pub(in crate::stacks::resources) const TYPES: &[(&str, Row)] = &[
     (
         "Custom::LogRetention",
         Row {

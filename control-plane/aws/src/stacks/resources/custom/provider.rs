@@ -14,7 +14,7 @@ use crate::{
         errors::invalid,
         evaluation::Evaluation,
         outside::OwnFunctions,
-        record::{Instance, STACK_TYPE, Settings},
+        record::{Instance, STACK_TYPE, Settings, Stack},
         resource_type::StepError,
         resources::shape::is_pending,
         store::State,
@@ -35,19 +35,35 @@ pub(super) fn rejected(message: impl Into<String>) -> StepError {
 }
 
 /// Returns why a token names no local function. `may_be_created` accepts the names of functions that do not exist yet.
-pub(super) fn token_problem(state: &State, token: &str, may_be_created: impl Fn(&str) -> bool) -> Option<String> {
+pub(super) fn token_problem(
+    state: &State,
+    stack: &Stack,
+    token: &str,
+    may_be_created: impl Fn(&str) -> bool,
+) -> Option<String> {
     let ["arn", _, "lambda", _, _, "function", name, ..] = token.split(':').collect::<Vec<_>>()[..] else {
         return Some(NOT_A_FUNCTION.to_owned());
     };
-    let is_local = sluice_model::check::function::is_name(name)
-        && state.0.document::<Function>(name).is_some_and(|function| function.code.is_some());
+    // Release 0.4.0 let an admin assign the provider of a platform's stack to a team without sharing it.
+    let assigned = || has_served(state, stack, token).then(|| state.0.document::<Function>(name)).flatten();
+    let is_local = state.function(name).or_else(assigned).is_some_and(|function| function.code.is_some());
     (!is_local && !may_be_created(name))
         .then(|| format!("the cluster has no local function {name}; only such a function can serve a custom resource"))
+}
+
+/// Returns whether the function `token` has created one of the stack's resources.
+fn has_served(state: &State, stack: &Stack, token: &str) -> bool {
+    state.instances(stack).unwrap_or_default().iter().any(|instance| {
+        let is_created = instance.physical.as_ref().is_some_and(|physical| !physical.state.is_null());
+        let has_token = instance.settings.properties().get(TOKEN).is_some_and(|used| used == token);
+        super::runs_function(&instance.resource_type) && is_created && has_token
+    })
 }
 
 /// Returns the path and the problem of each property that prevents a resource, if its type is a custom one.
 pub(in crate::stacks) fn problems(
     state: &State,
+    stack: &Stack,
     evaluation: &Evaluation,
     resource: &Resource,
     functions: &OwnFunctions,
@@ -62,14 +78,16 @@ pub(in crate::stacks) fn problems(
     let problem = if state.0.read(|view| view.level()) < level::FOURTH {
         Some("custom resources need feature level 4; finish the cluster's upgrade".to_owned())
     } else {
-        super::runs_function(&resource.resource_type).then(|| declared_problem(state, evaluation, resource)).flatten()
+        super::runs_function(&resource.resource_type)
+            .then(|| declared_problem(state, stack, evaluation, resource))
+            .flatten()
     };
     problems.extend(problem.map(|problem| (TOKEN.to_owned(), problem)));
     Some(problems)
 }
 
 /// Returns the problem of a resource's token, as far as the template determines it.
-fn declared_problem(state: &State, evaluation: &Evaluation, resource: &Resource) -> Option<String> {
+fn declared_problem(state: &State, stack: &Stack, evaluation: &Evaluation, resource: &Resource) -> Option<String> {
     let (template, resources) = (&evaluation.template, &evaluation.document["Resources"]);
     let properties = template.properties(resource, &evaluation.values).ok()?;
     let Some(token) = properties.get(TOKEN).filter(|token| !is_pending(token)) else {
@@ -78,7 +96,7 @@ fn declared_problem(state: &State, evaluation: &Evaluation, resource: &Resource)
         let id = [&source["Ref"], &attribute[0], attribute].into_iter().find_map(Value::as_str)?.split('.').next()?;
         return (resources[id]["Type"] == "AWS::SNS::Topic").then(|| NOT_A_FUNCTION.to_owned());
     };
-    token_problem(state, token.as_str()?, |name| {
+    token_problem(state, stack, token.as_str()?, |name| {
         template.resources().iter().any(|other| match other.resource_type.as_str() {
             "AWS::Lambda::Function" => {
                 other.preview.get("FunctionName").is_some_and(|one| one == name || is_pending(one))

@@ -30,7 +30,7 @@ use crate::{
         context::Context,
         record::Stack,
         resource_type::StepError,
-        store::{CONFLICT_RETRIES_MAX, State, Transaction, is_conflict},
+        store::{CONFLICT_RETRIES_MAX, Records, State, Transaction, is_conflict},
     },
 };
 
@@ -134,7 +134,7 @@ pub(super) async fn exchange(context: &Context, action: Action<'_>) -> Result<Re
             return response;
         }
         tokio::time::sleep((started.elapsed() / 10).clamp(POLL_INTERVAL_MIN, POLL_INTERVAL_MAX)).await;
-        let state = engine.state()?;
+        let state = context.state()?;
         if state.stack_by_key(&stack.key)?.is_none_or(|stored| stored.operation.id != stack.operation.id)
             || state.is_abandoned(stack)
         {
@@ -171,8 +171,8 @@ fn event(context: &Context, action: &Action<'_>) -> Value {
 
 /// Invokes the function asynchronously, as the stack's caller. Returns the invocation's request ID.
 async fn invoke(context: &Context, event: &Value) -> Result<String, StepError> {
-    let ((engine, stack, _), token) = (context.runner(), event[TOKEN].as_str().unwrap_or_default());
-    if let Some(problem) = token_problem(&engine.state()?.within(stack), token, |_| false) {
+    let token = event[TOKEN].as_str().unwrap_or_default();
+    if let Some(problem) = token_problem(&context.state()?, context.runner().1, token, |_| false) {
         return Err(rejected(format!("[{TOKEN}] {problem}")));
     }
     let lambda = services::find("lambda");
@@ -197,8 +197,8 @@ async fn invoke(context: &Context, event: &Value) -> Result<String, StepError> {
 
 /// Returns the ID with which to delete a resource whose `Create` has not succeeded, or `None` if the function never got that request.
 pub(super) fn unfinished_id(context: &Context) -> Result<Option<String>> {
-    let (engine, stack, _) = context.runner();
-    let Some(request) = read(&engine.state()?, [&stack.key, REQUEST, context.seed()])?.0 else { return Ok(None) };
+    let stack = context.runner().1;
+    let Some(request) = read(&context.state()?, [&stack.key, REQUEST, context.seed()])?.0 else { return Ok(None) };
     if request.kind != RequestType::Create {
         return Ok(Some(request.physical_id));
     }
@@ -257,7 +257,7 @@ async fn edit(
 ) -> Result<Request> {
     let mut retries = 0;
     loop {
-        let state = State(store.snapshot()?);
+        let state = Records::new(store.snapshot()?).state_of(key[0]);
         let (stored, version) = read(&state, key)?;
         let request = change(stored, state.0.now_ms());
         let request = request.ok_or_else(|| Status::permission_denied("The request no longer awaits a response"))?;

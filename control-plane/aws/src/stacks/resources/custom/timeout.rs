@@ -26,8 +26,8 @@ pub(super) async fn error(context: &Context, token: &str, id: &str, start_ms: u6
 
 /// Returns the last error of an invocation or of a process's initialization, if the stack's caller may read the function's log group.
 async fn logged_error(context: &Context, token: &str, id: &str, start_ms: u64) -> Option<String> {
-    let ((engine, stack, _), name) = (context.runner(), token.split(':').nth(6)?);
-    let group = function_group(&engine.state().ok()?.within(stack).0.document::<Function>(name)?);
+    let name = token.split(':').nth(6)?;
+    let group = function_group(&context.state().ok()?.0.document::<Function>(name)?);
     let service = services::find("logs")?;
     let operation = service.operations().find(|one| one.name == "FilterLogEvents")?;
     let input = Input { body: json!({"logGroupName": group}).to_string().into(), ..Input::default() };

@@ -1,0 +1,106 @@
+//! Finds the buckets and parameters of one owner. For any other name, a request goes to the outside service.
+
+use bytes::Bytes;
+use sluice_model::{
+    CredentialKey,
+    owner::{Owner, ReadScope},
+    part::key_is_valid,
+    ssm::{owned_by_stack, retained_by_stack},
+    staging::{BOOTSTRAP, TABLES, is_bootstrap_parameter, parameter_id},
+};
+use sluice_plan::{StateView, document::code::row_ref, planner::removal, team::ObjectId};
+use sluice_proto::raft::{RowChange, Table};
+use sluice_state::StoredDocument;
+
+use crate::proposal::stack_rows;
+
+/// What a caller can do with a bucket or parameter.
+#[derive(Clone)]
+pub(super) enum Access {
+    /// Another owner shares it with the caller.
+    Shared,
+    /// It is the caller's, and only its stack can change or delete it.
+    InStack,
+    /// It is the caller's and has outlived its stack. The change deletes it.
+    Retained(Box<RowChange>),
+}
+
+/// Returns a row that `scope` covers, or that is shared with its owner.
+fn find(view: &StateView, scope: &ReadScope, table: Table, id: &str) -> Option<(StoredDocument, Access)> {
+    let stored = key_is_valid(&[id]).then(|| view.all_owners().get(table, &[id]))??;
+    let ownership = view.ownership(table, id);
+    if !scope.includes(&Owner::from_name(&ownership.team)) {
+        let is_bootstrap = stored.name == BOOTSTRAP || is_bootstrap_parameter(&stored.name);
+        let is_shared = ownership.shared_with.iter().any(|name| scope.includes(&Owner::from_name(name)));
+        return (is_bootstrap || is_shared).then_some((stored, Access::Shared));
+    }
+    let row = row_ref(table, id);
+    let access = match stack_rows::owner(view, &row) {
+        Some(_) => Access::InStack,
+        None => Access::Retained(Box::new(removal(row, Some(stored.version)))),
+    };
+    Some((stored, access))
+}
+
+/// A staging bucket, as one caller sees it.
+#[derive(Clone)]
+pub(crate) struct BucketEntry {
+    pub(super) region: String,
+    /// Whether all owners use the bucket, each with its own objects.
+    pub(super) is_bootstrap: bool,
+    pub(super) access: Access,
+}
+
+impl BucketEntry {
+    /// Finds a bucket. A team cannot choose its bucket's name, so for an operator without a team the name is as good as an ID.
+    pub(super) fn find(view: &StateView, scope: &ReadScope, name: &str) -> Option<Self> {
+        let (stored, access) = find(view, scope, Table::StagingBucket, name)?;
+        let region = String::from_utf8(stored.bytes.to_vec()).ok()?;
+        Some(Self { region, is_bootstrap: stored.name == BOOTSTRAP, access })
+    }
+}
+
+/// A parameter, as one owner sees it.
+pub(crate) struct Parameter {
+    sealed_value: Bytes,
+    pub(super) access: Access,
+}
+
+impl Parameter {
+    /// Finds a parameter. It hides the outside one of its name, so no caller's lookup covers all owners.
+    pub(crate) fn find(view: &StateView, owner: &Owner, name: &str) -> Option<Self> {
+        let scope = ReadScope::Owner(owner.clone());
+        let by_id = |id: &str| find(view, &scope, Table::StagingParameter, id);
+        // A parameter whose name the upgrade could not recover is listed under its ID.
+        let (stored, access) =
+            by_id(&parameter_id(name)).or_else(|| by_id(name).filter(|(row, _)| row.name == name))?;
+        Some(Self { sealed_value: stored.bytes, access })
+    }
+
+    pub(crate) fn value(&self, key: &CredentialKey) -> Option<String> {
+        Some(String::from_utf8_lossy(&key.open_stack_data(&self.sealed_value)?).into_owned())
+    }
+
+    /// Returns the error message for an operation that the parameter does not support.
+    pub(crate) fn rejection(&self, operation: &str, name: &str) -> String {
+        match self.access {
+            Access::Retained(_) => retained_by_stack(operation, name),
+            Access::Shared | Access::InStack => owned_by_stack(operation, name),
+        }
+    }
+}
+
+/// Returns the buckets and parameters whose team no longer exists, each with its recorded owner.
+pub(crate) fn orphaned_resources(view: &StateView) -> Vec<(ObjectId, String)> {
+    let mut orphans = Vec::new();
+    for table in TABLES {
+        for (key, _) in view.all_owners().list::<&str>(table, &[], None, usize::MAX - 1).items {
+            let id = key.concat();
+            let team = view.ownership(table, &id).team;
+            if !team.is_empty() && view.team_settings(&team).is_none() {
+                orphans.push((ObjectId::new(table, id), team));
+            }
+        }
+    }
+    orphans
+}
