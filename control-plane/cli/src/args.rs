@@ -43,6 +43,9 @@ pub(crate) struct Global {
     /// current one
     #[arg(long, env = "SLUICE_CONTEXT", value_name = "NAME", global = true)]
     pub(crate) context: Option<String>,
+    /// Act within this team, as its members do; for operators without a team
+    #[arg(long, value_name = "NAME", global = true)]
+    pub(crate) team: Option<String>,
     /// Output format
     #[arg(short = 'o', long, value_enum, default_value_t = Format::Table, global = true)]
     pub(crate) output: Format,

@@ -73,8 +73,18 @@ impl Cli {
     pub(crate) fn of(matches: &ArgMatches) -> Result<Self, clap::Error> {
         let mut cli = Self::from_arg_matches(matches)?;
         cli.global.prefer_named_context(matches);
+        // Clap copies a subcommand's own argument of this name to the global one.
+        cli.global.team.take_if(|_| has_own_team_argument(&<Self as clap::CommandFactory>::command(), matches));
         Ok(cli)
     }
+}
+
+/// Returns whether the selected subcommand defines `team` itself, as `operator create` does.
+fn has_own_team_argument(command: &clap::Command, matches: &ArgMatches) -> bool {
+    let Some((name, matches)) = matches.subcommand() else { return false };
+    command.find_subcommand(name).is_some_and(|selected| {
+        selected.get_arguments().any(|argument| argument.get_id() == "team") || has_own_team_argument(selected, matches)
+    })
 }
 
 /// The top-level subcommands.

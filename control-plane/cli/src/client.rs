@@ -8,6 +8,7 @@ mod call_error;
 pub(crate) mod code;
 pub(crate) mod contexts;
 mod credential;
+mod foreign_names;
 pub(crate) mod kinds;
 mod name_lookup;
 mod probe;
@@ -35,6 +36,7 @@ use tonic::{Code, ConnectError, Request, Response, Status, Streaming};
 
 use self::{
     call_error::{AttemptErrors, CallError},
+    foreign_names::ForeignNames,
     probe::first_responding,
     retry::{RetryState, Round},
     wrong_endpoint::WrongEndpoint,
@@ -48,6 +50,7 @@ pub(crate) struct Client {
     /// Set once the control nodes have been probed to choose which one to call first.
     probed: OnceCell<()>,
     stale: RefCell<Option<Stale>>,
+    foreign_names: ForeignNames,
 }
 
 impl Client {
@@ -65,6 +68,7 @@ impl Client {
             preferred: Cell::new(0),
             probed: OnceCell::new(),
             stale: RefCell::default(),
+            foreign_names: ForeignNames::default(),
         })
     }
 
@@ -83,6 +87,7 @@ impl Client {
         message: Q,
         send: impl AsyncFn(Channel, Request<Q>) -> Result<Response<R>, Status>,
     ) -> Result<R, CliError> {
+        self.foreign_names.check_change()?;
         self.unary(limit, message, send).await.map_err(CallError::into_write_error)
     }
 
@@ -109,6 +114,7 @@ impl Client {
         message: Q,
         send: impl AsyncFn(Channel, Request<Q>) -> Result<Response<R>, Status>,
     ) -> Result<R, CliError> {
+        self.foreign_names.check_change()?;
         let deadline = Instant::now() + limit;
         self.select_responding_node().await;
         let mut errors = AttemptErrors::default();
@@ -163,6 +169,7 @@ impl Client {
         limit: Option<Duration>,
         one: impl AsyncFn(Channel, Option<Duration>) -> Result<R, Status>,
     ) -> Result<R, CliError> {
+        self.foreign_names.check_change()?;
         self.rounds(limit, one).await.map_err(CallError::into_write_error)
     }
 

@@ -68,6 +68,9 @@ fn run(cli: Cli, output: Output) -> Result<Exit, CliError> {
         .map_err(|failure| CliError::failed(format!("cannot start the async runtime: {failure}")))?;
     runtime.block_on(async {
         match cli.command {
+            command if cli.global.team.is_some() && !command.uses_session() => {
+                Err(CliError::usage("this command cannot act within a team; omit --team"))
+            }
             Command::Dev(command) => command.run(output).await.map(|()| Exit::Done),
             Command::Check(command) => Box::pin(command.run(output)).await,
             Command::Echo(command) => command.run(output).await.map(|()| Exit::Done),
@@ -83,6 +86,9 @@ fn run(cli: Cli, output: Output) -> Result<Exit, CliError> {
             Command::Template(command) => command.run(output).map(|()| Exit::Done),
             command => {
                 let session = Session::open(&cli.global, output)?;
+                if cli.global.team.is_some() {
+                    session.require_team_support().await?;
+                }
                 command.ask(&session).await.map_err(|failure| session.requests.with_retry_hint(failure))
             }
         }
@@ -90,6 +96,23 @@ fn run(cli: Cli, output: Output) -> Result<Exit, CliError> {
 }
 
 impl Command {
+    /// Returns whether the command calls a running cluster as an operator.
+    fn uses_session(&self) -> bool {
+        !matches!(
+            self,
+            Self::Dev(_)
+                | Self::Check(_)
+                | Self::Echo(_)
+                | Self::Completion(_)
+                | Self::Man(_)
+                | Self::Init(_)
+                | Self::Join(_)
+                | Self::Addon(_)
+                | Self::Context(_)
+                | Self::Template(_)
+        )
+    }
+
     /// Maps field names in this command's errors to its flags.
     fn flags(&self) -> Flags {
         match self {

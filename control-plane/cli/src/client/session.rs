@@ -76,7 +76,11 @@ impl Session {
             Credential::of(global, SystemTime::now(), cluster.token_file, both(cluster.cert_file, cluster.key_file)?)?;
         let dialer = Dialer::of_operator(&trust, proof.as_proof(), plaintext)
             .map_err(|failure| CliError::usage(failure.to_string()))?;
-        let client = Rc::new(Client::new(&dialer, &urls)?);
+        let mut client = Client::new(&dialer, &urls)?;
+        if let Some(team) = &global.team {
+            client.act_within(team)?;
+        }
+        let client = Rc::new(client);
         let requests = Rc::new(RequestIds::new(global.request_id));
         Ok(Self {
             client,
@@ -253,7 +257,7 @@ impl Session {
         }
         let message =
             ListRequest { kind: resource_kind.kind.into(), name: Some(named.to_owned()), ..ListRequest::default() };
-        let found = self.list(message).await?.items;
+        let ListReply { items: found, teams, .. } = self.list(ListRequest { summary: true, ..message }).await?;
         let has_id = !ids.is_empty();
         ids.extend(found.iter().filter_map(id_of_stored).filter(|id| !has_id || id != named));
         if !has_id && ids.len() > 1 {
@@ -271,6 +275,11 @@ impl Session {
             [] => {
                 let word = resource_kind.word;
                 Err(CliError::not_found(format!("no {word} has the ID or name {named}; see `sluice {word} list`")))
+            }
+            [id] if !has_id && teams.contains_key(id) => {
+                let (_, reply) = self.get_by(resource_kind, &[id], GetRequest::default()).await?;
+                self.client.foreign_names.record(&format!("{} {named}", resource_kind.word), id, &reply, self.output);
+                Ok(id.clone())
             }
             [id] => Ok(id.clone()),
             several => Err(CliError::new(

@@ -1,11 +1,20 @@
 //! Teams as a resource kind, and the `--team` flags.
 
 use clap::{Args, builder::NonEmptyStringValueParser};
-use sluice_model::owner::PLATFORM;
-use sluice_proto::model::{Kind, document};
+use sluice_model::{
+    level::FIFTH,
+    owner::{ACTING_TEAM_METADATA, PLATFORM},
+    team::is_name,
+};
+use sluice_proto::{
+    admin::StatusRequest,
+    model::{Kind, document},
+};
+use sluice_rpc::admin::cluster_client::ClusterClient;
 
 use crate::{
     client::{
+        Client,
         resource_kind::ResourceKind,
         session::{Session, ShowValue},
     },
@@ -53,7 +62,34 @@ impl ActingTeam {
     }
 }
 
+impl Client {
+    /// Makes every call within `team`, for the global `--team` flag.
+    pub(super) fn act_within(&mut self, team: &str) -> Result<(), CliError> {
+        let value = http::HeaderValue::from_str(team).ok().filter(|_| is_name(team) && team != PLATFORM);
+        let value = value.ok_or_else(|| {
+            CliError::usage(format!(
+                "--team needs a team's name, found `{team}`; omit the flag to act for the platform"
+            ))
+        })?;
+        for (_, channel) in &mut self.nodes {
+            *channel = channel.clone().with_metadata(ACTING_TEAM_METADATA, value.clone());
+        }
+        Ok(())
+    }
+}
+
 impl Session {
+    /// Checks that every control node enforces the global `--team` flag. An older release would act for the platform.
+    pub(crate) async fn require_team_support(&self) -> Result<(), CliError> {
+        let message = StatusRequest { stale: true, ..StatusRequest::default() };
+        let send = async |channel, request| ClusterClient::new(channel).status(request).await;
+        if self.client.read(self.timeout, message, send).await?.level >= FIFTH {
+            return Ok(());
+        }
+        let message = "--team needs feature level 5 for this command; finish the upgrade, or omit the flag";
+        Err(CliError::new(Exit::Failed, "level", message))
+    }
+
     /// Returns the request field for a `--team` flag, after checking that the team exists.
     ///
     /// An older release would ignore the field, and an empty value means no team. Either would grant access to the whole cluster.

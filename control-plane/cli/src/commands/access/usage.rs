@@ -2,11 +2,11 @@
 
 use clap::{Args, Subcommand, ValueEnum};
 use serde_json::{Value, json};
-use sluice_proto::admin::{GrantUsageRequest, ListUsageReply, ListUsageRequest, UsageLine};
-use sluice_rpc::admin::usage_client::UsageClient;
+use sluice_proto::admin::{EraseCallerRequest, GrantUsageRequest, ListUsageReply, ListUsageRequest, UsageLine};
+use sluice_rpc::admin::{callers_client::CallersClient, usage_client::UsageClient};
 
 use crate::{
-    args::{Page, freshness::Freshness},
+    args::{Confirmation, Page, freshness::Freshness},
     client::{
         kinds::{KEY, PLAN},
         resource_kind::pages,
@@ -87,6 +87,16 @@ Examples:
         #[arg(long, value_parser = parse_remaining, allow_hyphen_values = true, value_name = "N")]
         remaining: u64,
     },
+    /// Erase a caller's identity and usage from all usage plans, including deleted ones
+    ///
+    /// The caller's quotas start again. Logs and earlier backups are not changed.
+    #[command(after_help = "Example:\n  sluice usage erase ann@example.com --yes")]
+    Erase {
+        /// Identity of the caller, or its ID if several callers have that identity
+        caller: String,
+        #[command(flatten)]
+        consent: Confirmation,
+    },
     /// Export the daily usage of all API keys and callers, for example for billing
     #[command(after_help = "\
 Examples:
@@ -117,6 +127,7 @@ impl Command {
                 get(&session.reading(page.freshness), &plan, key.as_deref(), &days, &page).await
             }
             Self::Grant { plan, key, remaining } => grant(session, &plan, &key, remaining).await,
+            Self::Erase { caller, consent } => erase(session, caller, consent).await,
             Self::Export { plan, days, format, escape_formulas, freshness } => {
                 let format = format.unwrap_or(match session.output.format() {
                     output::Format::Table => Format::Csv,
@@ -148,6 +159,18 @@ async fn get(session: &Session, plan: &str, key: Option<&str>, days: &Days, page
 
 async fn is_by_caller(session: &Session, plan_id: &str) -> Result<bool, CliError> {
     Ok(stored_json(&session.get(&PLAN, &[plan_id], ShowValue::No).await?).get("per").is_some())
+}
+
+async fn erase(session: &Session, caller: String, consent: Confirmation) -> Result<(), CliError> {
+    session.consent(consent, &format!("erase all usage of caller {caller} and reset its quotas"))?;
+    let send = async |channel, request| CallersClient::new(channel).erase(request).await;
+    let reply = session.client.call(session.timeout, EraseCallerRequest { caller }, send).await?;
+    let text = match reply.plan_ids.as_slice() {
+        [] => "no usage plan has usage of this caller".to_owned(),
+        ids => format!("erased the caller from these usage plans: {}", ids.join(", ")),
+    };
+    session.output.either(&json!({ "planIds": reply.plan_ids }), &text);
+    Ok(())
 }
 
 async fn grant(session: &Session, plan: &str, key: &str, remaining: u64) -> Result<(), CliError> {

@@ -4,7 +4,7 @@ mod objects;
 mod settings;
 
 use clap::Subcommand;
-use sluice_model::level::leveled;
+use sluice_model::{level::leveled, team_limits};
 use sluice_proto::model::{Team, document};
 
 use self::{
@@ -94,7 +94,7 @@ impl Command {
             }
             Self::Set { team, settings } => set(session, &team, settings).await,
             Self::List(page) => TEAM.list(session, &[], &page).await,
-            Self::Get { team, freshness } => TEAM.get(&session.reading(freshness), &[&team], ShowValue::No).await,
+            Self::Get { team, freshness } => get(&session.reading(freshness), &team).await,
             Self::Delete { team, consent } => TEAM.delete(session, &[&team], &team, consent).await,
             Self::Assign(assignment) => assignment.run(session).await,
             Self::Share(sharing) => sharing.share(session).await,
@@ -102,6 +102,17 @@ impl Command {
             Self::Objects(query) => query.run(session).await,
         }
     }
+}
+
+/// Shows a team with the limits that are in effect, including those that it has by default.
+async fn get(session: &Session, name: &str) -> Result<(), CliError> {
+    let mut stored = session.get(&TEAM, &[name], ShowValue::No).await?;
+    if let Some(document::Kind::Team(team)) = stored.document.as_mut().and_then(|document| document.kind.as_mut()) {
+        team.max_capacity_percent = team_limits::capacity_percent(team);
+        team.max_stored_bytes = team_limits::stored_bytes_max(team).map(u64::cast_signed);
+    }
+    session.show(&TEAM.json(&stored));
+    Ok(())
 }
 
 async fn set(session: &Session, name: &str, settings: Settings) -> Result<(), CliError> {
