@@ -20,6 +20,8 @@ export interface Item<K extends KindName> {
   value: DocumentOf<K>;
   /** The team that owns it. Absent if none does, if the caller is a team's member, or in a list of whole documents. */
   team?: string;
+  /** Whether the caller can change it by name only within `team`. */
+  protectedName?: boolean;
 }
 
 interface ListOptions {
@@ -76,8 +78,8 @@ export function toItem<K extends KindName>(kind: K, stored: Stored | undefined, 
 }
 
 export async function getItem<K extends KindName>(kind: K, ids: string[], signal?: AbortSignal): Promise<Item<K>> {
-  const { stored, team } = await call(Config.method.get, { ref: { kind: kindNumber(kind), ids } }, signal);
-  return toItem(kind, stored, team);
+  const { stored, team, protectedName } = await call(Config.method.get, { ref: { kind: kindNumber(kind), ids } }, signal);
+  return { ...toItem(kind, stored, team), protectedName };
 }
 
 /** Returns `undefined` instead of failing if the document does not exist. */

@@ -22,6 +22,10 @@ const CHANGE_METHODS = new Set(["Config/Change", "Config/Apply", "Apis/Import", 
 /** Counts the successful calls that may have changed the configuration. */
 export const changeCount = new Store(0);
 
+const OWNER_METHODS = new Set(["Config/Change", "Functions/Invoke", "Functions/UploadCode"]);
+/** The team within which the current page makes its changes, because the name of its object selects nothing for the platform. */
+export const actingTeam = new Store("");
+
 export class RpcError extends Error {
   constructor(
     message: string,
@@ -92,7 +96,8 @@ export async function stream<I extends DescMessage, O extends DescMessage>(
   signal?: AbortSignal,
 ): Promise<MessageShape<O>[]> {
   const body = new Blob(inputs.flatMap((input) => frame(toBinary(method.input, create(method.input, input)))));
-  const headers = { "content-type": "application/grpc-web+proto" };
+  const headers: Record<string, string> = { "content-type": "application/grpc-web+proto" };
+  if (actingTeam.value && OWNER_METHODS.has(`${method.parent.name}/${method.name}`)) headers["sluice-team"] = actingTeam.value;
   try {
     const response = await request(`rpc/${method.parent.typeName}/${method.name}`, { method: "POST", headers, body, signal });
     const messages = await readMessages(response);

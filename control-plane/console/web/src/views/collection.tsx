@@ -15,7 +15,7 @@ import { Page, Tabs, type Link } from "../ui/page";
 import { Empty, Loaded, NotFound } from "../ui/states";
 import { PagedTable, type Column } from "../ui/table";
 import { OBJECT_KINDS } from "./object-kinds";
-import { OwnerBadge, useOwnerFilter } from "./owner";
+import { ItemOwner, useOwnerFilter } from "./owner";
 
 export type ItemView<K extends KindName> = ComponentType<{ item: Item<K> }>;
 
@@ -118,7 +118,7 @@ function Detail<K extends KindName>(props: CollectionProps<K>) {
         const uses = Uses && <div class="wide stack"><Uses item={item} /></div>;
         const actions = <>{Actions && <Actions item={item} />}<DeleteButton item={item} name={`${props.noun} ${name}`} after={href(base)} consequence={props.consequence}>{uses}</DeleteButton></>;
         return (
-          <Page title={name} badges={hasOwner(kind) && <OwnerBadge team={item.team} />} parents={[[props.title, href(base)]]} actions={actions}>
+          <Page title={name} badges={hasOwner(kind) && <ItemOwner item={item} />} parents={[[props.title, href(base)]]} actions={actions}>
             {Summary && <Summary item={item} />}
             {tabs.length > 0 && <Tabs label={`Sections of ${name}`} links={links} current={href([...base, id, segment])} />}
             {View ? <><StackOwner kind={kind} ids={item.ids} /><View item={item} /></> : segment === "settings" ? <DocumentEditor kind={kind} item={item} validate={props.validate}>{props.fields}</DocumentEditor> : <NotFound />}

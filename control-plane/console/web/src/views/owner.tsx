@@ -1,5 +1,7 @@
 // Shows and filters by the team that owns an object. Nothing is shown until a team exists, or to a team's member.
-import { listValues } from "../api/documents";
+import { useEffect } from "preact/hooks";
+import { type Item, type KindName, listValues } from "../api/documents";
+import { actingTeam } from "../api/rpc";
 import { isMember } from "../api/session";
 import { useQuery } from "../lib/query";
 import { href, useParameter } from "../lib/router";
@@ -23,6 +25,18 @@ export function useOwnerFilter<T>(ownerOf: (row: T) => string | undefined, haveO
   const columns: Column<T>[] = teams.length > 0 ? [["Team", cell, "nowrap"]] : [];
   const control = (teams.length > 0 || team !== undefined) && <Dropdown aria-label="Filter by team" options={[["", "All teams"], ...teams, [NO_TEAM, "No team"]]} value={selected} onChange={select} />;
   return { team, columns, control };
+}
+
+const KINDS_WITH_IDS: KindName[] = ["restApi", "apiKey", "usagePlan", "vpcLink", "iamAccessKey"];
+
+/** Shows the owner of a page's object. Having seen it, the operator makes the page's changes within that team where a name needs that. */
+export function ItemOwner<K extends KindName>({ item }: { item: Item<K> }) {
+  const team = item.protectedName && !KINDS_WITH_IDS.includes(item.kind) ? (item.team ?? "") : "";
+  useEffect(() => {
+    actingTeam.set(team);
+    return () => actingTeam.set("");
+  }, [team]);
+  return <OwnerBadge team={item.team} />;
 }
 
 export function OwnerBadge({ team }: { team?: string }) {

@@ -133,6 +133,7 @@ const fields = (
       <Lines path="allowedNetworks" label="Allowed networks" placeholder="10.1.0.0/16" hint="If set, integrations and webhooks reach only these." />
       <Lines path="deniedNetworks" label="Denied networks" />
       <Lines path="allowedDomains" label="Allowed custom domains" placeholder="*.shop.example.com" />
+      <Text path="defaultCredential" label="Default credential" placeholder="That of the account" hint="For the team's relayed calls, stacks and roles." />
       <Checkbox path="allowDefaultCredential" label="May use the default credential" wide />
       <Checkbox path="allowRelay" label="May use the relay" wide />
     </Section>
