@@ -97,9 +97,11 @@ impl Planner<'_> {
     /// limit.
     fn obsolete_log_deletions(&self, except: &[String]) -> Vec<RowChange> {
         let oldest_ms = self.now_ms.saturating_sub((RETENTION_DAYS_MAX + 1) * DAY_MS);
-        let functions = read::all::<Function>(self.view);
+        // The markers are common to all owners.
+        let rows = self.view.all_owners().list::<&str>(Table::Function, &[], None, usize::MAX - 1).items;
+        let functions = rows.iter().filter_map(|(_, row)| read::decode::<Function>(Table::Function, &row.bytes));
         let in_use: BTreeSet<_> =
-            functions.iter().flat_map(function_groups).map(|group| vec![row_key(&group)]).collect();
+            functions.flat_map(|function| function_groups(&function)).map(|group| vec![row_key(&group)]).collect();
         let mut records = self.view.list::<&str>(Table::LogDeletion, &[], None, usize::MAX - 1).items;
         records.retain(|(key, stored)| {
             let is_old = LogDeletion::decode(stored.bytes.clone()).is_ok_and(|deletion| {
