@@ -1,6 +1,7 @@
 //! Plans changes to the credentials that sign requests to AWS services.
 
 use sluice_model::{
+    Diagnostic,
     check::credential::{check, is_name},
     owner::{NameUse, Selection},
 };
@@ -10,10 +11,7 @@ use sluice_proto::{
 };
 
 use super::{OperationPlan, Planner, checked, planned};
-use crate::{
-    document::read,
-    error::{AdminError, Reason},
-};
+use crate::{document::read, error::AdminError};
 
 impl Planner<'_> {
     /// Creates or replaces a credential. The response contains its secrets encrypted.
@@ -32,10 +30,11 @@ impl Planner<'_> {
         Ok(planned(credential, rows))
     }
 
-    /// Rejects the deletion of a credential that a local function's role names. That function would get the default credential instead.
+    /// Warns about the deletion of a credential that the roles of local functions name.
     ///
     /// Such a function has no reference to the row, because the credential can be created later.
-    pub(super) fn credential_is_free(&self, name: &str) -> Result<(), AdminError> {
+    pub(super) fn credential_fallback_warning(&self, name: &str) -> Option<Diagnostic> {
+        let mut users = Vec::new();
         for (key, stored) in self.view.all_owners().list::<&str>(Table::Function, &[], None, usize::MAX - 1).items {
             let function_name = key.concat();
             let user = match self.view.selection(Table::Function, &function_name, NameUse::Reference) {
@@ -49,15 +48,19 @@ impl Planner<'_> {
             if let Some((row, user)) = user
                 && read::decode(Table::Function, &row.bytes).is_some_and(|function| has_role(&function, name))
             {
-                return Err(AdminError::new(
-                    Reason::Conflict,
-                    format!(
-                        "credential {name} is in use: the role of {user} names it; change that role, and delete the versions that have it"
-                    ),
-                ));
+                users.push(user);
             }
         }
-        Ok(())
+        let first = users.first()?;
+        let others = if users.len() > 1 { format!(" and {} more", users.len() - 1) } else { String::new() };
+        let message = format!(
+            "the role of {first}{others} names credential {name}; such a function now gets its owner's default credential if it may \
+             use that, and otherwise no access key"
+        );
+        Some(
+            Diagnostic::warning("credential-missing", "name", message)
+                .hint("create the credential again, or change the role"),
+        )
     }
 
     /// Validates a credential and encrypts its secrets for storage.

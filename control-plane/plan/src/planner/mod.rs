@@ -376,7 +376,6 @@ impl<'a> Planner<'a> {
         let mut rows = match kind {
             Kind::Resource => self.below_resource(&key)?,
             Kind::LogGroup => self.log_event_deletion(&key)?,
-            Kind::Credential => self.credential_is_free(&key.concat()).map(|()| Vec::new())?,
             Kind::Model => self.model_is_free(&key).map(|()| Vec::new())?,
             Kind::RequestValidator => self.request_validator_is_free(&key).map(|()| Vec::new())?,
             Kind::Authorizer => self.authorizer_is_free(&key).map(|()| Vec::new())?,
@@ -389,7 +388,10 @@ impl<'a> Planner<'a> {
         let layout = KindLayout::from_kind(kind).ok_or_else(|| missing(kind, &key))?;
         rows.push(removal(crate::document::resource_kind::row(layout.table, key.clone()), expected));
         let domain = (kind == Kind::DomainName).then(|| read::find::<DomainName>(self.view, &key)).flatten();
-        let warnings = Vec::from_iter(domain.and_then(|found| self.unused_acme_certificate(&found.document, None)));
+        let mut warnings = Vec::from_iter(domain.and_then(|found| self.unused_acme_certificate(&found.document, None)));
+        if kind == Kind::Credential {
+            warnings.extend(self.credential_fallback_warning(&key.concat()).map(Diagnostic::from));
+        }
         let name = Ref { kind: kind.into(), ids: key };
         Ok(OperationPlan { rows, result: OperationResult { name, document: None }, warnings })
     }

@@ -82,7 +82,9 @@ Examples:
         #[command(flatten)]
         freshness: Freshness,
     },
-    /// Delete a stored AWS credential; fails if a stage or function uses it
+    /// Delete a stored AWS credential; fails if a stage or a remote function uses it
+    ///
+    /// A local function whose role names it falls back to the default credential, with a warning.
     #[command(after_help = "Example:\n  sluice credential delete orders --yes")]
     Delete {
         /// Name of the credential
