@@ -92,9 +92,10 @@ impl StackCaller {
         &self.call.actor
     }
 
-    /// Returns the team to which the caller is limited.
+    /// Returns the team for which the caller acts: its own, the one that it names, or that of the stack that it runs.
     pub fn team(&self) -> Option<&str> {
-        self.call.principal.team().or_else(|| self.call.acting_owner.as_ref()?.team())
+        let of_stack = || self.call.stack_step.as_ref()?.stack_owner.get();
+        self.call.principal.team().or_else(|| self.call.acting_owner.as_ref().or_else(of_stack)?.team())
     }
 
     /// Returns the owners whose stacks the caller can list and read.
