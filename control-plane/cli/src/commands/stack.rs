@@ -18,7 +18,7 @@ use crate::{
         resource_kind::pages,
         session::{RESPONSE_BYTES_MAX, Session},
     },
-    error::{CliError, Exit},
+    error::{CliError, Exit, diagnostic_json},
     output::{
         plural::counted,
         table::{self, Column, column, time},
@@ -116,10 +116,9 @@ impl Delete {
             .client
             .call(session.timeout, message, async |channel, request| client(channel).delete(request).await)
             .await?;
-        if !reply.warning.is_empty() {
-            let warning = sluice_model::Diagnostic::warning("other-owner", "stack", reply.warning);
-            session.output.warnings(&[warning.into()]);
-        }
+        let warning = Some(reply.warning).filter(|text| !text.is_empty());
+        let warning = warning.map(|text| sluice_model::Diagnostic::warning("team-object", "stack", text).into());
+        session.output.warnings(warning.as_slice());
         let started = Instant::now();
         loop {
             let stack = read(session, &stack_id).await?.stack.unwrap_or_default();
@@ -128,7 +127,11 @@ impl Delete {
             if status == "DELETE_COMPLETE" || (is_running && !self.wait) {
                 session.report_stale_nodes(None).await;
                 let verb = if is_running { "deleting" } else { "deleted" };
-                session.output.either(&summary_json(&stack), &format!("{verb} stack {name}"));
+                let mut result = summary_json(&stack);
+                if warning.is_some() {
+                    result["diagnostics"] = warning.iter().map(diagnostic_json).collect();
+                }
+                session.output.either(&result, &format!("{verb} stack {name}"));
                 return Ok(());
             }
             let hint = format!("see `sluice stack events {name}`");
