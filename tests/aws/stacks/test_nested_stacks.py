@@ -373,7 +373,7 @@ def test_children_have_the_team_of_their_root(production):
     assert "does not exist" in error_of(blog.client("cloudformation").describe_stacks, StackName=child.name)[2]
 
     # The platform adds a child, which belongs to the team too.
-    root.client = production.client("cloudformation")
+    root.run_by_id(production.client("cloudformation"))
     root.update(resources | {"Second": templates.child(api_keys(1, root.name))}, StackName=root.id)
     assert (len(keys(shop, root.name)), keys(blog, root.name)) == (2, [])
     assert "assign its root stack" in production.run("team", "assign", blog.team, f"stack/{child.name}").stderr

@@ -59,9 +59,18 @@ class Stack:
         self.client = client
         self.sections = sections
         self.name = self.id = f"s{uuid.uuid4().hex[:10]}"
+        self.uses_id = False
+
+    def run_by_id(self, client):
+        """Continues with a client of the platform, which needs the ID of a team's stack."""
+        self.client = client
+        self.uses_id = True
+
+    def selector(self):
+        return self.id if self.uses_id else self.name
 
     def arguments(self, resources, **options):
-        return {"StackName": self.name, "TemplateBody": json.dumps({"Resources": resources, **self.sections}), "Capabilities": CAPABILITIES} | options
+        return {"StackName": self.selector(), "TemplateBody": json.dumps({"Resources": resources, **self.sections}), "Capabilities": CAPABILITIES} | options
 
     def create(self, resources, expected="CREATE_COMPLETE", **options):
         self.id = self.client.create_stack(**self.arguments(resources, **options))["StackId"]
@@ -72,7 +81,7 @@ class Stack:
         return self.wait(expected)
 
     def delete(self, expected="DELETE_COMPLETE", **options):
-        self.client.delete_stack(StackName=self.name, **options)
+        self.client.delete_stack(StackName=self.selector(), **options)
         return self.wait(expected)
 
     def wait(self, expected):

@@ -74,7 +74,7 @@ def test_a_teams_stack_stays_in_its_team_when_the_platform_runs_it(shop, blog, p
     permission = resource("Lambda::Permission", FunctionName=name, Action="lambda:InvokeFunction", Principal="apigateway.amazonaws.com")
     for owner in (shop, platform):
         stack = new_stack(owner).create(KEY)
-        stack.client = platform.client("cloudformation")
+        stack.run_by_id(platform.client("cloudformation"))
         stack.update(KEY | {"Permission": permission}, "UPDATE_ROLLBACK_COMPLETE")
     assert error_of(blog.client("lambda").get_policy, FunctionName=name)[0] == 404
 
@@ -88,7 +88,7 @@ def test_a_cleanup_leaves_another_teams_role_of_the_same_name_alone(shop, blog, 
     shop.client("iam").delete_role(RoleName="worker")
     blog.client("iam").create_role(RoleName="worker", AssumeRolePolicyDocument=trust)
     blog.client("iam").put_role_policy(RoleName="worker", PolicyName="limits", PolicyDocument=json.dumps(policy))
-    stack.client = platform.client("cloudformation")
+    stack.run_by_id(platform.client("cloudformation"))
     stack.delete()
     assert blog.client("iam").list_role_policies(RoleName="worker")["PolicyNames"] == ["limits"]
 
@@ -120,7 +120,7 @@ def test_bootstrap_stacks_are_shared_but_their_objects_are_not(shop, blog, platf
     assert own.get_object(**at)["Body"].read() == code
     # An admin's rollback finds the team's artifact.
     stack = new_stack(shop).create(staged)
-    stack.client = toolkit.client
+    stack.run_by_id(toolkit.client)
     stack.update({"Function": function("new"), "Failing": failing("Function")}, "UPDATE_ROLLBACK_COMPLETE")
     toolkit.delete()
 
@@ -130,7 +130,7 @@ def test_a_stack_keeps_its_team_until_it_is_moved(nodes, shop, platform):
     stack, heir = new_stack(shop).create(resources), Member(nodes, "heir")
     at = {"Bucket": stack.ids()["ServerlessDeploymentBucket"], "Key": "state"}
     shop.client("s3").put_object(**at, Body=b"state")
-    stack.client = platform.client("cloudformation")
+    stack.run_by_id(platform.client("cloudformation"))
     key_id = stack.update(resources | KEY).ids()["Key0"]
     assert "not relayed" in error_of(platform.client("ssm").get_parameter, Name="/moved")[2]
 

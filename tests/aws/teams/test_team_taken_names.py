@@ -87,7 +87,7 @@ def test_an_admin_plans_a_teams_stack_with_the_teams_parameters(production, shop
     for owner, name in [(production, platforms), (shop, teams)]:
         Stack(owner.client("cloudformation")).create({"Parameter": resource("SSM::Parameter", Name=name, Type="String", Value=name)})
     stack = Stack(shop.client("cloudformation")).create(KEY)
-    stack.client = production.client("cloudformation")
+    stack.run_by_id(production.client("cloudformation"))
 
     def read(name):
         stack.sections = {"Parameters": {"P": {"Type": "AWS::SSM::Parameter::Value<String>", "Default": name}}, "Outputs": {"P": {"Value": {"Ref": "P"}}}}
