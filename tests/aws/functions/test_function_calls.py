@@ -261,7 +261,7 @@ def test_a_teams_function_stays_within_its_team(production):
     # The team may not use the default credential, so the function has only a placeholder key.
     caller = Caller(member, ("Allow", "*", "*"))
     caller.expect(None, "lambda", "invoke", FunctionName=create_callee(member))
-    assert "sluice team share" in caller.invoke(foreign)["Message"]
+    assert caller.invoke(foreign)["Code"] == "ResourceNotFoundException"
     production.cli("team", "share", member.team, f"function/{foreign}")
     eventually(lambda: assert_equal("must both allow it" in caller.invoke(foreign)["Message"], True))
     role_arn = f"arn:aws:iam::{ACCOUNT}:role/{caller.name}"
@@ -278,7 +278,7 @@ def test_a_teams_function_stays_within_its_team(production):
     grant = ("iam", "grant", "create", "--function-role", caller.name, "--role")
     assert member.run(*grant, "deployer").returncode != 0
     assert "cannot be admins" in production.run(*grant, "admin").stderr
-    granted = production.cli(*grant, "deployer")
+    granted = production.cli(*grant, "deployer", "--team", member.team)
     assert (granted["team"], granted["functions"]) == (member.team, [caller.name])
     own = caller.call("apigateway", "create_api_key", name="own")
     assert [key["id"] for key in caller.call("apigateway", "get_api_keys")["items"]] == [own["id"]]
@@ -295,7 +295,7 @@ def test_a_teams_function_stays_within_its_team(production):
     member.cli("function", "create", remote, "--endpoint", url)
     refused = caller.expect("ServiceUnavailableException", "lambda", "invoke", FunctionName=remote)
     assert "cluster's own ports" in refused["Message"]
-    production.cli("iam", "role", "delete", caller.name, "--yes")
+    production.cli("iam", "role", "delete", caller.name, "--yes", "--team", member.team)
     caller.iam.create_role(RoleName=caller.name, AssumeRolePolicyDocument=json.dumps(TRUST))
     eventually(lambda: assert_equal("no management grant" in str(caller.call("apigateway", "get_api_keys")), True))
     assert request(url, "POST", b"{}").status == 404
@@ -352,6 +352,43 @@ def test_calls_survive_failures_of_the_control_plane(production):
             service.start()
         production.leader()
     eventually(lambda: assert_equal("items" in call("apigateway", "get_api_keys"), True))
+
+
+@pytest.mark.slow
+def test_another_owners_function_does_not_capture_a_call_to_an_outside_function(production, tmp_path):
+    shop, bank, name = production.member(), production.member(), unique("billing")
+    (tmp_path / "secret").write_text("secret")
+    with contextlib.ExitStack() as stack:
+        url, _ = start_service(stack)
+        callers = [Caller(owner, ("Allow", "*", "*")) for owner in (bank, production)]
+        for caller in callers:
+            key = ("--access-key-id", "KEY", "--secret-access-key-file", str(tmp_path / "secret"))
+            production.cli("credential", "create", caller.name, *key, "--endpoint", f"*={url}", "--for-functions")
+        production.cli("team", "share", bank.team, f"credential/{callers[0].name}")
+        create_function(shop.client("lambda"), name, {"app.py": CALLEE})
+        for caller in callers:
+            for target in (name, f"arn:aws:lambda:eu-west-1:111111111111:function:{name}"):
+                assert caller.expect(None, "lambda", "invoke", FunctionName=target)["Payload"].endswith(f"{name}/invocations")
+    for caller in callers:
+        deleted = production.run("credential", "delete", caller.name, "--yes")
+        assert deleted.returncode == 0 and "default credential" in deleted.stdout + deleted.stderr
+
+
+@pytest.mark.slow
+def test_another_owners_api_does_not_capture_a_call_to_outside_connections(production):
+    shop, bank, apis = production.member(), production.member(), []
+    for owner in (bank, shop):
+        client = owner.client("apigatewayv2")
+        api = client.create_api(Name=unique("chat"), ProtocolType="WEBSOCKET", RouteSelectionExpression="$request.body.action")["ApiId"]
+        integration = client.create_integration(ApiId=api, IntegrationType="MOCK")["IntegrationId"]
+        client.create_route(ApiId=api, RouteKey="$default", Target=f"integrations/{integration}")
+        owner.cli("api", "deploy", api, "--stage", "prod")
+        apis.append(api)
+    caller = Caller(bank, ("Allow", "execute-api:*", "*"))
+    url = invoke(caller.functions, caller.name, {})["AWS_ENDPOINT_URL_APIGATEWAYMANAGEMENTAPI"]
+    # The runtimes send this request to decide whether a client's endpoint is the cluster.
+    hosts = [f"{api}.execute-api.us-east-1.amazonaws.com" for api in apis]
+    assert [request(f"{url}/@connections/outside", "OPTIONS", headers={"Host": host}).status for host in hosts] == [204, 421]
 
 
 def test_a_development_cluster_needs_no_outside_service(tmp_path, addon_env):

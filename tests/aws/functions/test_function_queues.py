@@ -264,7 +264,7 @@ def test_a_node_takes_only_messages_that_it_has_a_process_for(start_limited):
 @pytest.mark.slow
 def test_a_teams_queue_is_polled_within_its_network_limits(start, production):
     worker = start(cluster=(member := production.member("--denied-networks", "127.0.0.0/8")), marked=False)
-    production.cli("credential", "set", worker.name, "--for-functions")
+    production.cli("credential", "set", worker.name, "--for-functions", "--team", member.team)
     worker.connect()
     expect(lambda: [f"team {member.team} may not connect" in problem for problem in worker.problems(production)], [True, True])
     assert "may not connect" in worker.log()

@@ -4,6 +4,7 @@ import json
 from types import SimpleNamespace
 
 import pytest
+from caller_support import start_caller_api
 from files_support import effects, write
 from harness import eventually
 from lambda_support import unique
@@ -67,7 +68,7 @@ def test_the_plans_by_caller_of_a_stage_have_one_owner(production):
     api = deploy_iam_api(shop.client("apigateway"))
     production.cli("team", "share", "none", f"api/{api}")
     default_id = production.cli("plan", "create", default, "--quota", "1/day", "--per", "iam")["id"]
-    shop.cli("plan", "create", generous, "--per", "iam", "--when", "iam")
+    generous_id = shop.cli("plan", "create", generous, "--per", "iam", "--when", "iam")["id"]
     shop.cli("plan", "attach", generous, api, "prod")
     assert "another owner" in production.run("plan", "attach", default, api, "prod").stderr
     shop.cli("plan", "set", generous, "--per", "none", "--when", "none")
@@ -75,8 +76,43 @@ def test_the_plans_by_caller_of_a_stage_have_one_owner(production):
     errors = [shop.run("plan", "set", generous, "--per", "iam", "--when", "iam").stderr]
     shop.cli("plan", "detach", generous, api, "prod", "--yes")
     shop.cli("plan", "set", generous, "--per", "iam", "--when", "iam")
-    errors += [writer.run("plan", "attach", generous, api, "prod").stderr for writer in (shop, production)]
+    errors += [writer.run("plan", "attach", generous_id, api, "prod").stderr for writer in (shop, production)]
     for error in errors:
         assert "another owner" in error and default not in error and default_id not in error
-    for name in (default, generous):
+    for name in (default, generous_id):
         production.cli("plan", "delete", name, "--yes")
+
+
+@pytest.mark.slow
+def test_a_deployment_that_closes_a_route_or_lifts_its_limit_is_a_warning_and_a_problem(production, tmp_path):
+    shop, plan = production.member(), unique("plan")
+    gateway = shop.client("apigateway")
+    with start_caller_api(shop.cli, tmp_path) as (api, _):
+        (keyed,) = [one["id"] for one in gateway.get_resources(restApiId=api)["items"] if one["path"] == "/keyed"]
+
+        def deploy(authorization):
+            patch = [{"op": "replace", "path": "/authorizationType", "value": authorization}]
+            gateway.update_method(restApiId=api, resourceId=keyed, httpMethod="GET", patchOperations=patch)
+            result = shop.run("api", "deploy", api, "--stage", "prod")
+            assert result.returncode == 0, result.stderr
+            return result.stdout + result.stderr
+
+        def problems():
+            items = json.loads(shop.run("cluster", "problems").stdout)["items"]
+            return [one["message"].partition(", so ")[2] for one in items if one["code"] == "no-caller-identity"]
+
+        unlimited, closed = "their callers have no limit: GET /keyed", "their requests get 403: GET /keyed"
+        production.cli("team", "share", "none", f"api/{api}")
+        production.cli("plan", "create", plan, "--rate", "9", "--per", "principal", "--when", "principal")
+        production.cli("plan", "attach", plan, api, "prod")
+        assert problems() == []
+        # A public route is reported only when it loses its limit.
+        assert unlimited in deploy("NONE")
+        assert problems() == [] and unlimited not in deploy("NONE")
+        assert unlimited in deploy("AWS_IAM")
+        assert problems() == [unlimited]
+        production.cli("plan", "set", plan, "--when", "none")
+        assert problems() == [closed]
+        assert closed in deploy("NONE")
+        production.cli("plan", "delete", plan, "--yes")
+        assert problems() == []

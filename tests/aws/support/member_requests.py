@@ -132,6 +132,8 @@ def rejected_writes(inventory):
 
 def independent_writes(inventory, key_value):
     """Yields (method, request) for calls that may create the caller's own objects, because some kinds have no unique names."""
+    # limits/test_caller_erasure.py shows that this reaches only the plans of the member's team.
+    yield "Callers/Erase", {"caller": "ann"}
     for file in inventory.files:
         for method in ["Config/DryRun", "Config/Apply"]:
             yield method, {"objects": [file], "owner": "files", "prune": True}

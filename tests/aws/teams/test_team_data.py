@@ -5,7 +5,7 @@ import json
 import secrets
 
 import pytest
-from files_support import document, rest_api
+from files_support import document, rest_api, write
 from harness import ACCOUNT, REGION, archive, eventually, request
 from ownership_support import (
     MOCK,
@@ -211,3 +211,40 @@ def test_a_restore_does_not_give_a_teams_objects_to_the_members_of_its_successor
     successor = Caller(admin.nodes, "heir")
     assert "a different team named heir" in admin.failure("cluster", "restore", backup, "--yes")
     assert successor.objects() == []
+
+
+@pytest.mark.slow
+def test_failed_requests_stay_with_their_owner_when_an_api_moves(production, tmp_path):
+    first, second, name = production.member(), production.member(), secrets.token_hex(8)
+    production.cli("apply", "-f", write(tmp_path, rest_api(name, MOCK)))
+    api_id, failed = production.cli("api", "get", name)["id"], []
+    for owner in (production, first, second):
+        if owner.team:
+            production.cli("team", "assign", owner.team, f"api/{api_id}")
+        owner.cli("api", "deploy", api_id, "--stage", "prod")
+        failed.append(production.invoke(api_id, "/prod/missing").headers["x-amzn-RequestId"])
+    for reader, expected in [(production, failed), (first, failed[1:2]), (second, failed[2:])]:
+        errors = reader.run("logs", "errors", *([] if reader is first else [api_id])).stdout
+        assert [one for one in failed if one in errors] == expected
+        assert [one for one in failed if reads(reader, one, "logs", "request", one)] == expected
+
+
+@pytest.mark.slow
+def test_a_log_group_omits_another_owner_that_used_its_name_first(production, tmp_path):
+    member, name = production.member(), secrets.token_hex(8)
+    group = f"/audit/{name}"
+    api = logging_api(name, group)
+    api["spec"]["resources"]["/"]["methods"]["GET"]["methodIntegration"] = calls_function(name)
+    member.cli("apply", "-f", write(tmp_path, printing_function(name), api))
+    member.client("lambda").update_function_configuration(FunctionName=name, LoggingConfig={"LogGroup": group})
+    member.cli("api", "deploy", name, "--stage", "prod")
+    production.client("logs").create_log_group(logGroupName=group)
+    assert production.invoke(member.cli("api", "get", name)["id"], "/prod/", headers={"User-Agent": "forged"}).status == 200
+
+    def expect_lines(reader, count):
+        assert len(reader.client("logs").filter_log_events(logGroupName=group, filterPattern="forged")["events"]) == count
+
+    eventually(lambda: expect_lines(member, 2))
+    expect_lines(production, 0)
+    production.cli("team", "share", member.team, f"log-group/{group}")
+    expect_lines(production, 2)

@@ -374,7 +374,7 @@ mod tests {
 
     #[test]
     fn an_owners_callers_leave_the_other_owners_their_share_until_their_buckets_are_gone() {
-        let (registry, _queues) = BucketRegistry::new(Instant::now(), &metrics);
+        let (registry, _queues) = BucketRegistry::new(Instant::now(), &Metrics::new());
         let [shop, bank] = ["shop", "bank"].map(|name| OwnerId::for_new_team(name, "1"));
         let mut ids = (0..).map(|number| ThrottleId(number * SHARDS as u128));
         let mut fill = |owner| ids.by_ref().take_while(|id| registry.claim_caller_bucket(*id, owner, 4)).count();
