@@ -5,7 +5,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use sluice_model::{
     catalog::describe,
     owner::Owner,
-    staging::has_implied_owner,
+    staging::{self, has_implied_owner},
     team::{is_visible_to, kind_name},
 };
 use sluice_proto::{
@@ -166,7 +166,8 @@ fn written_documents(before: &StateView, after: Option<&StateView>, rows: &[RowC
 
 /// Marks the assigned and older objects that a member renames, so that the platform does not select them by the new name.
 fn renamed_objects(before: &StateView, after: &StateView, written: &WrittenDocuments) -> Vec<RowChange> {
-    let marked = written.keys().filter_map(|object| {
+    // A bucket or parameter cannot be renamed, although the indexed name of a legacy row changes with its writer.
+    let marked = written.keys().filter(|object| !staging::TABLES.contains(&object.table)).filter_map(|object| {
         let stored = object.ownership(after);
         let ownership = Some(with_team_name(before, stored.clone())).filter(|marked| *marked != stored)?;
         let name = |view: &StateView| view.get(object.table, &[&object.id]).map(|stored| stored.name);
