@@ -1,6 +1,7 @@
 //! Turns a request into a checked template and the list of its changes. Nothing is stored here.
 
 mod function_settings;
+pub(super) mod handover;
 pub(super) mod nested;
 mod sam_auth;
 pub(super) mod source;

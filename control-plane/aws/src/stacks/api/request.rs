@@ -185,6 +185,20 @@ impl Request {
             ..Version::default()
         };
         let (parameters, inherited_secrets) = self.parameters(stack)?;
+        let client = self.admin.channel().outside().in_region(Some(&stack.region));
+        let is_platforms_template = self.caller.team().is_none() && !members.use_previous_template;
+        if is_platforms_template
+            && let Some(handover) = plan::handover::Handover::new(client, &state, stack)
+            && members.template_url.as_deref().is_none_or(|url| handover.is_platforms(url))
+        {
+            // A member may have chosen a previous value.
+            let given = members
+                .parameters
+                .iter()
+                .filter_map(|one| Some((one.parameter_key.as_str(), one.parameter_value.as_deref()?)));
+            let given: BTreeMap<_, _> = given.collect();
+            Box::pin(handover.run(&document, &given)).await?;
+        }
         Ok(Proposal {
             text,
             dialect,
