@@ -152,7 +152,14 @@ pub(crate) fn assert_same_output(lab: &ReleaseLab, directory: &str, count: usize
     for file in files {
         let released: Value = serde_json::from_slice(&std::fs::read(&file).unwrap()).unwrap();
         let arguments: Vec<_> = released["arguments"].as_str().unwrap().split(' ').collect();
-        let current = lab.cli().json(&arguments);
+        let mut current = lab.cli().json(&arguments);
+        // Releases before 0.5.0 stored these, but did not list them as objects.
+        if arguments.starts_with(&["team", "objects"]) {
+            current["items"]
+                .as_array_mut()
+                .unwrap()
+                .retain(|item| item["kind"] != "parameter" && item["kind"] != "bucket");
+        }
         assert!(includes(&current, &released["output"]), "expected {released:#}, found {current:#}");
     }
 }
