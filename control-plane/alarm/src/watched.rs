@@ -8,7 +8,7 @@ use sluice_model::{
     limits::ALARMS_MAX,
 };
 use sluice_proto::{
-    model::Alarm,
+    model::{Alarm, WebAcl},
     raft::{AlarmState, AlarmsJudged, Table},
 };
 use sluice_state::{StoredDocument, Tables, View};
@@ -25,7 +25,7 @@ const LOOK_BACK_MS: u64 = 30 * 60 * 1_000;
 pub(crate) struct Watched {
     pub(crate) alarm: Alarm,
     pub(crate) rule: Rule,
-    /// The APIs that the dimension `ApiName` selects; absent without that dimension.
+    /// The APIs that the dimension `ApiName` selects; absent without that dimension. With an empty list, the alarm gets no data.
     pub(crate) api_ids: Option<Vec<String>>,
     /// For a team's alarm on functions, the team's owner ID. Otherwise empty.
     pub(crate) owner_id: String,
@@ -64,7 +64,11 @@ impl Watched {
         let is_judged = stored.version <= judged.version;
         let judged_ms = if is_judged { judged.up_to_ms / rule.series.period_ms * rule.series.period_ms } else { 0 };
         let visible = view.for_holder(Table::Alarm, &alarm.alarm_name);
-        let api_ids = alarm.dimensions.get(API_NAME).map(|name| visible.by_name(Table::RestApi, name).concat());
+        let api_ids = if visible.team().is_some() && names_foreign_object(&visible, &alarm) {
+            Some(Vec::new())
+        } else {
+            alarm.dimensions.get(API_NAME).map(|name| visible.by_name(Table::RestApi, name).concat())
+        };
         let team = visible.team().filter(|_| watches_functions(&alarm));
         Some(Self {
             alarm,
@@ -99,6 +103,29 @@ impl Watched {
             first: self.rule.range(),
         })
     }
+}
+
+/// Returns whether a dimension names an object that the view's owner may not use, as after a move or a re-creation. These metrics have no
+/// owner's stamp, so the alarm's state would reveal them.
+fn names_foreign_object<T: Tables>(view: &View<T>, alarm: &Alarm) -> bool {
+    let all = view.all_owners();
+    let is_foreign = |table, id: &str| all.get(table, &[id]).is_some() && view.get_referenced(table, id).is_none();
+    alarm.dimensions.iter().any(|(dimension, value)| match dimension.as_str() {
+        "ApiId" => is_foreign(Table::RestApi, value),
+        "VpcLinkId" => is_foreign(Table::VpcLink, value),
+        "WebACL" => {
+            let rows = all.list::<&str>(Table::WebAcl, &[], None, usize::MAX - 1).items;
+            let mut acls: Vec<WebAcl> = rows.iter().filter_map(|(_, stored)| decode(stored)).collect();
+            acls.retain(|acl| metric_name(acl) == value);
+            !acls.is_empty() && acls.iter().all(|acl| is_foreign(Table::WebAcl, &acl.id))
+        }
+        _ => false,
+    })
+}
+
+fn metric_name(acl: &WebAcl) -> &str {
+    let configured = acl.visibility_config.as_ref().map(|config| config.metric_name.as_str());
+    configured.filter(|name| !name.is_empty()).unwrap_or(&acl.name)
 }
 
 /// The periods that are due for evaluation.

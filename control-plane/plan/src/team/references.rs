@@ -68,8 +68,9 @@ impl ReferenceCheck<'_> {
             let mut stored: Option<BTreeSet<ObjectId>> = None;
             for document in documents {
                 // Such a name is harmless. Only members get the early error, so that they cannot block the platform by taking a name.
-                let names =
-                    named(document).into_iter().filter(|used| self.team.is_some() || !is_resolved_at_use(used.table));
+                // An alarm is the exception: it reads metrics by their key, and not through the object.
+                let is_harmless = |used: &ObjectId| holder.table != Table::Alarm && is_resolved_at_use(used.table);
+                let names = named(document).into_iter().filter(|used| self.team.is_some() || !is_harmless(used));
                 for used in names.filter(|used| used.exists(self.view) && !self.allows(holder, used)) {
                     let stored = stored
                         .get_or_insert_with(|| stored_documents(self.view, holder).iter().flat_map(named).collect());

@@ -169,9 +169,13 @@ pub(super) fn metric_name(acl: &WebAcl) -> &str {
     configured.filter(|name| !name.is_empty()).unwrap_or(&acl.name)
 }
 
-/// Returns the IDs of the web ACLs that have this metric name.
+/// Returns the IDs of the web ACLs that have this metric name. If `view` has none, the metrics are those of other owners' web ACLs.
 pub(super) fn web_acls_with_metric(view: &StateView, name: &str) -> Vec<String> {
-    read::all::<WebAcl>(view).into_iter().filter(|acl| metric_name(acl) == name).map(|acl| acl.id).collect()
+    let rows = view.all_owners().list::<&str>(Table::WebAcl, &[], None, usize::MAX - 1).items;
+    let acls = rows.iter().map(|(_, stored)| decoded::<WebAcl>(&stored.bytes));
+    let ids = acls.filter(|acl| metric_name(acl) == name).map(|acl| acl.id);
+    let (visible, foreign): (Vec<_>, Vec<_>) = ids.partition(|id| view.get(Table::WebAcl, &[id]).is_some());
+    if visible.is_empty() { foreign } else { visible }
 }
 
 /// Returns the roles of an encoded method, integration or authorizer, as they are written.
