@@ -10,6 +10,8 @@ use crate::error::Result;
 
 /// Stands for a slash, which a row key cannot contain.
 pub(crate) const ESCAPED_SLASH: &str = "%2F";
+/// The consecutive attempts to create an object whose name is taken. More than one allows for a concurrent creation and deletion.
+const HIDDEN_CONFLICTS_MAX: u32 = 3;
 
 /// Escapes the slashes in an AWS resource name, so that it can be a storage key.
 pub(crate) fn stored_name(name: &str) -> String {
@@ -53,6 +55,7 @@ impl AdminClient {
     ) -> Result<D> {
         let deadline = Instant::now() + UPDATE_TIMEOUT;
         let _guard = self.lock_document::<D>(&stored_name(name)).await;
+        let mut hidden_conflicts = 0;
         loop {
             let current = self.find_named::<D>(name).await?;
             let version = current.as_ref().map_or(0, |current| current.version);
@@ -62,7 +65,9 @@ impl AdminClient {
                 Err(error) => error,
             };
             let is_race = [Code::Aborted, Code::AlreadyExists, Code::NotFound].into_iter().any(|code| error.is(code));
-            if !is_race || Instant::now() >= deadline {
+            // An object that exists but is never found belongs to another owner, so no retry can succeed.
+            hidden_conflicts = if version == 0 && error.is(Code::AlreadyExists) { hidden_conflicts + 1 } else { 0 };
+            if !is_race || hidden_conflicts == HIDDEN_CONFLICTS_MAX || Instant::now() >= deadline {
                 return Err(error);
             }
         }
