@@ -75,6 +75,18 @@ def test_both_values_share_one_limit_and_no_other_writer_undoes_the_rotation(sho
     stack.delete()
 
 
+def test_a_repeated_request_does_not_reveal_the_value_of_a_later_rotation(shop):
+    create = ("--request-id", request_id(), "key", "create", "replayed")
+    key_id = shop.cli(*create)["id"]
+    rotate = ("--request-id", request_id(), "key", "rotate", key_id, "--overlap", "1h")
+    shop.cli(*rotate)
+    later = shop.cli("key", "rotate", key_id, "--overlap", "1h")["value"]
+    for command in (create, rotate):
+        repeated = shop.member.run(*command)
+        assert repeated.returncode == 0 and later not in repeated.stdout
+        assert "its value is omitted" in repeated.stdout + repeated.stderr
+
+
 @pytest.mark.slow
 def test_a_key_in_use_is_a_problem_before_it_expires_and_is_rejected_afterwards(shop):
     used, unused = (shop.cli("key", "create", name, "--expires", "2d") for name in ("used", "unused"))

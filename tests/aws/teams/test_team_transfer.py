@@ -155,7 +155,7 @@ def test_a_stack_moves_with_its_resources_and_a_user_with_its_keys(admin):
     stacks.create_stack(StackName="app", TemplateBody=json.dumps(template))
     stacks.get_waiter("stack_create_complete").wait(**wait)
     first.cli("iam", "user", "create", "robot")
-    key = admin.cli("iam", "access-key", "create", "robot")["accessKeyId"]
+    key = admin.cli("iam", "access-key", "create", "robot", "--team", "first")["accessKeyId"]
     assert admin.cli("team", "assign", "second", "stack/app", "user/robot")["count"] == 4
     assert {"key/stacked", f"access-key/{key}"} <= set(second.objects()) - set(first.objects())
     stacks = second.client("cloudformation")
