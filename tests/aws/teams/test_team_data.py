@@ -206,7 +206,7 @@ def test_a_restore_does_not_give_a_teams_objects_to_the_members_of_its_successor
     admin.cli("team", "create", "heir")
     admin.apply_in("heir", rest_api("legacy", MOCK))
     admin.cli("cluster", "backup", backup)
-    admin.cli("api", "delete", "legacy", "--yes")
+    admin.cli("api", "delete", "legacy", "--yes", "--team", "heir")
     admin.cli("team", "delete", "heir", "--yes")
     successor = Caller(admin.nodes, "heir")
     assert "a different team named heir" in admin.failure("cluster", "restore", backup, "--yes")
