@@ -40,6 +40,11 @@ async function owners(ui) {
   await check(ui, "owner");
   await ui.open("logs");
   assert.deepEqual((await ui.field("API").locator("option", { hasText: "cart" }).allInnerTexts()).sort(), ["cart (no team)", "cart (shop)"]);
+  // The second page must not act within the team of the first.
+  for (const name of ["of-shop", "of-platform"]) {
+    await ui.open(`functions/${name}/settings`);
+    await ui.submit("Save", { Description: "Edited" }, "Saved");
+  }
 }
 
 async function grants(ui) {

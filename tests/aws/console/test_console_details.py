@@ -22,6 +22,8 @@ def create_owned_objects(cluster, directory):
     assert DOCUMENTATION.strip() in cluster.cli("api", "get", owned)["documentation"]
     cluster.cli("team", "assign", "shop", f"api/{owned}")
     cluster.client("apigateway").create_rest_api(name="cart")
+    cluster.cli("function", "create", "of-shop", "--endpoint", "http://127.0.0.1:9", "--team", "shop")
+    cluster.cli("function", "create", "of-platform", "--endpoint", "http://127.0.0.1:9")
     iam = cluster.client("iam")
     iam.create_user(UserName="ci")
     policy = {"Version": "2012-10-17", "Statement": [{"Effect": "Allow", "Action": "execute-api:Invoke", "Resource": "*"}]}
@@ -65,6 +67,7 @@ def test_pages_show_owners_grants_rollouts_and_the_causes_of_failures(tmp_path, 
         settings = {"owned": create_owned_objects(cluster, tmp_path), "backendFailure": create_rollouts(cluster, tmp_path, server)}
         settings |= create_stacks(cluster) | {"everyView": every_view, "themes": ["light", "dark"], "phone": True}
         key = run_in_browser("console_details.cjs", url=cluster.ready["console"][0], raised=raised, documentationBytes=len(DOCUMENTATION), **settings)
+        assert [cluster.cli("function", "get", name)["description"] for name in ("of-shop", "of-platform")] == ["Edited"] * 2
         [grant] = cluster.cli("iam", "grant", "list")["items"]
         assert (grant["accessKeyId"], grant["role"], grant["managementOnly"]) == (key, "admin", True)
         assert cluster.cli("iam", "user", "get", "ci")["attachedPolicies"] == ["invoke"]

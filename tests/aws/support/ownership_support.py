@@ -5,6 +5,7 @@ import contextlib
 import functools
 import json
 import re
+import subprocess
 
 import files_support
 from daemons import Node
@@ -64,6 +65,18 @@ def start_gateway(nodes):
     with contextlib.ExitStack() as stack:
         data = Node(stack, nodes.directory / "data", "data", "--control", nodes.admin_url, "--join-token-file", token, "--limits-functions=4")
         yield data.start().wait_until_ready().urls["http"]
+
+
+@contextlib.contextmanager
+def restarted_without(process, flags):
+    """Restarts a control node without `flags`, such as those that hold its feature level."""
+    process.terminate()
+    process.wait()
+    with subprocess.Popen([one for one in process.args if one not in (*flags, "--bootstrap")], stderr=subprocess.DEVNULL) as restarted:
+        try:
+            yield
+        finally:
+            restarted.kill()
 
 
 def function(name, **spec):

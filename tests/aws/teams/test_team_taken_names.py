@@ -53,7 +53,10 @@ def test_aws_operations_that_create_or_replace_leave_a_teams_object_alone(produc
         getattr(shop.client(service), operation)(**arguments)
         assert f"already exists in team {shop.team}" in error_of(getattr(production.client(service), operation), **arguments)[2]
         getattr(shop.client(service), operation)(**arguments)
-    production.client("cloudwatch").tag_resource(ResourceARN=f"arn:aws:cloudwatch:{REGION}:{ACCOUNT}:alarm:{name}", Tags=[{"Key": "a", "Value": "b"}])
+    tags = {"ResourceARN": f"arn:aws:cloudwatch:{REGION}:{ACCOUNT}:alarm:{name}", "Tags": [{"Key": "a", "Value": "b"}]}
+    assert f"belongs to team {shop.team}" in error_of(production.client("cloudwatch").tag_resource, **tags)[2]
+    production.cli("team", "share", "none", f"alarm/{name}")
+    production.client("cloudwatch").tag_resource(**tags)
     shop.client("cloudwatch").delete_alarms(AlarmNames=[name])
 
 

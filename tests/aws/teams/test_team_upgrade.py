@@ -1,8 +1,5 @@
 """Teams in a cluster that is held at feature level 3, and their references across owners when the level rises."""
 
-import contextlib
-import subprocess
-
 import pytest
 from files_support import document, rest_api
 from harness import REGION, archive, eventually, request
@@ -13,6 +10,7 @@ from ownership_support import (
     calls_function,
     function,
     function_arn,
+    restarted_without,
     start_gateway,
 )
 from secure_cluster import start_control_nodes
@@ -25,17 +23,6 @@ HOLD = ("--max-feature-level", "3")
 def held(tmp_path_factory):
     with start_control_nodes(tmp_path_factory.mktemp("held"), *HOLD) as nodes:
         yield Caller(nodes), Caller(nodes, "shop"), Caller(nodes, "bank")
-
-
-@contextlib.contextmanager
-def restarted_without_the_hold(process):
-    process.terminate()
-    process.wait()
-    with subprocess.Popen([one for one in process.args if one not in (*HOLD, "--bootstrap")], stderr=subprocess.DEVNULL) as restarted:
-        try:
-            yield
-        finally:
-            restarted.kill()
 
 
 def test_a_cors_max_age_above_one_day_needs_level_4(held):
@@ -80,7 +67,7 @@ def test_references_across_owners_become_shares_for_review(held, tmp_path):
 
     with start_gateway(admin.nodes) as gateway:
         eventually(both_apis_reach_the_function)
-        with restarted_without_the_hold(admin.nodes.processes[0]):
+        with restarted_without(admin.nodes.processes[0], HOLD):
             eventually(is_upgraded, timeout=60)
             assert admin.apply(*files) == ["unchanged"] * 2
             admin.cli("api", "deploy", "report", "--stage", "prod")
@@ -110,5 +97,5 @@ def test_imports_mapped_layers_and_previous_deployments_become_shares(tmp_path):
             shared = {item["id"] for item in admin.cli("team", "objects", "--all")["items"] if item["sharedWith"] == ["none"]}
             assert shared == {exporter.id.rsplit("/", 1)[1], "tools", "earlier"}
 
-        with restarted_without_the_hold(nodes.processes[0]):
+        with restarted_without(nodes.processes[0], HOLD):
             eventually(is_upgraded, timeout=60)

@@ -4,15 +4,16 @@ use proptest::prelude::*;
 use serde_json::{Value, json};
 use sluice_model::{
     catalog::TABLES,
-    level::{FOURTH, THIRD},
+    level::{FIFTH, FOURTH, THIRD},
     team::owning_object,
 };
 use sluice_proto::{
     admin::{AssignObjectsRequest, Object, ShareObjectsRequest},
     raft::Table,
 };
+use sluice_state::OwnerView;
 
-use super::{Author, ObjectId, Transfer, upgrade};
+use super::{Author, ObjectId, Transfer, check_edit, upgrade};
 use crate::testing::{TestCluster, new_cluster_at};
 
 const OWNERS: [&str; 3] = ["none", "shop", "bank"];
@@ -149,6 +150,38 @@ fn the_plans_by_caller_of_a_team_share_one_maximum_of_callers() {
     define("bank", "other", json!({"per": "iam"})).unwrap();
 }
 
+#[test]
+fn the_platform_reaches_a_members_object_by_id_but_not_by_name() {
+    let cluster = cluster_with_teams(FIFTH);
+    let objects = vec![object("UsagePlan", "gold", &json!({})), object("IamUser", "ci", &json!({}))];
+    cluster.apply_as(Author::Member("shop"), "files", objects).unwrap();
+    let all = cluster.view();
+    let plan = all.by_name(Table::Plan, "gold").concat();
+
+    let platform = OwnerView::new(&all);
+    assert!(platform.by_name(Table::Plan, "gold").is_empty());
+    assert!(platform.list::<&str>(Table::Plan, &[], None, 1).items.is_empty());
+    assert!(platform.get(Table::IamUser, &["ci"]).is_none());
+    assert!(platform.get(Table::Plan, &plan).is_some());
+    assert!(OwnerView::for_row(&platform, Table::Plan, &plan).get(Table::IamUser, &["ci"]).is_some());
+
+    let bank = all.for_owner(sluice_model::owner::Owner::from_name("bank"));
+    assert!(OwnerView::for_row(&bank, Table::Plan, &plan).get(Table::Plan, &plan).is_none());
+}
+
+#[test]
+fn only_a_name_chosen_at_level_5_denies_the_platforms_edit() {
+    let cluster = cluster_with_teams(FOURTH);
+    let define = |name: &str| cluster.apply_as(Author::Member("shop"), name, vec![object("IamUser", name, &json!({}))]);
+    define("old").unwrap();
+    cluster.raise_level(FIFTH);
+    define("new").unwrap();
+    let edit = |name: &str| check_edit(&cluster.view(), Table::IamUser, &[name.to_owned()]);
+    assert!(edit("old").unwrap().unwrap().message.contains("belongs to team shop"));
+    assert!(edit("new").unwrap_err().message.contains("--team shop"));
+    assert_eq!(edit("missing").unwrap(), None);
+}
+
 /// Returns every stored reference between two objects, and whether the holder's owner has the used object or a share of it.
 fn references(cluster: &TestCluster) -> Vec<(String, bool)> {
     let (view, mut found) = (cluster.view(), Vec::new());
@@ -189,8 +222,8 @@ proptest! {
     #![proptest_config(ProptestConfig::with_cases(24))]
 
     #[test]
-    fn every_reference_has_the_holders_owner_or_a_share(steps in steps()) {
-        let cluster = cluster_with_teams(FOURTH);
+    fn every_reference_has_the_holders_owner_or_a_share(steps in steps(), level in FOURTH..=FIFTH) {
+        let cluster = cluster_with_teams(level);
         for step in steps {
             run(&cluster, step);
             prop_assert_eq!(violations(&cluster), Vec::<String>::new(), "after {:?}", step);
