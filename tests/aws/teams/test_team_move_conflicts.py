@@ -91,12 +91,12 @@ def test_a_move_does_not_take_the_default_credential_from_queues_and_topics(admi
     admin.cli("team", "assign", member.team, *objects)
 
 
-def test_a_teams_default_credential_does_not_move_to_another_team(admin, member):
+def test_a_teams_default_credential_does_not_move_to_a_team(admin, member):
     other = Caller(admin.nodes, unique("team"))
     admin.apply(credential("dedicated"))
     admin.cli("team", "set", member.team, "--default-credential", "dedicated")
     assert f"the default of team {member.team}" in admin.failure("team", "assign", other.team, "credential/dedicated")
-    admin.cli("team", "assign", member.team, "credential/dedicated")
+    assert f"the default of team {member.team}" in admin.failure("team", "assign", member.team, "credential/dedicated")
 
 
 def test_a_share_does_not_hide_a_cut_that_it_cannot_repair(admin, member):

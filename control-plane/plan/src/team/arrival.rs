@@ -34,6 +34,15 @@ impl Arrival<'_> {
         problems
     }
 
+    /// Warns if a moved stack gets another credential for its outside resources.
+    pub(super) fn stack_credential_warning(&self) -> Option<Diagnostic> {
+        let mut stacks = self.moved.iter().filter(|(object, _)| object.table == Table::Stack);
+        let next = read::default_credential_for(self.view, &self.owner);
+        stacks.find_map(|(_, former)| {
+            changed_stack_credential(read::default_credential_for(self.view, former), next.as_deref())
+        })
+    }
+
     /// All plans by caller of a stage must have one owner. Otherwise, a condition of one could replace the other's default plan.
     pub(super) fn check_caller_plans(&self) -> Result<(), AdminError> {
         let destination = self.view.for_owner(self.owner.clone());
@@ -108,11 +117,10 @@ impl Arrival<'_> {
         Some(fault("team-boundary", "", message, "grant that credential with `sluice team set`, or pass --force"))
     }
 
-    /// A team's default credential belongs to that team or the platform.
+    /// A team's default credential belongs to the platform.
     fn foreign_default_credentials(&self) -> Vec<Diagnostic> {
         let Some(receiver) = self.owner.team() else { return Vec::new() };
-        let others = read::all::<Team>(self.view).into_iter().filter(|team| team.name != receiver);
-        let problems = others.filter_map(|team| {
+        let problems = read::all::<Team>(self.view).into_iter().filter_map(|team| {
             let credential = ObjectId::new(Table::Credential, team.default_credential?);
             self.moved.get(&credential)?;
             let message = format!("team {receiver} would own {credential}, which is the default of team {}", team.name);
@@ -120,6 +128,16 @@ impl Arrival<'_> {
         });
         problems.collect()
     }
+}
+
+/// Returns a warning if stacks that used the credential `before` get another one. Their outside resources do not move.
+pub(crate) fn changed_stack_credential(before: Option<String>, after: Option<&str>) -> Option<Diagnostic> {
+    let before = before.filter(|name| Some(name.as_str()) != after)?;
+    let message = format!(
+        "existing stacks no longer use the credential {before}; an outside resource that the next one cannot find counts as deleted"
+    );
+    let warning = sluice_model::Diagnostic::warning("stack-credential-changed", "", message);
+    Some(warning.hint("check that the new credential reaches the stacks' outside resources").into())
 }
 
 /// If `object` is a plan by caller, returns the other such plans of its stages.

@@ -23,6 +23,7 @@ mod transfer;
 mod upgrade;
 mod uses;
 
+pub(crate) use arrival::changed_stack_credential;
 pub use callers::{caller_warnings, unreviewed_callers};
 pub use enforce::{Author, enforce};
 pub(crate) use function_name::check_function_name;

@@ -129,7 +129,10 @@ pub(crate) fn explain_missing(view: &OwnerView<'_>, mut error: AdminError) -> Ad
 
 fn remedy(object: &ObjectId, owner: &Owner) -> String {
     let argument = object.argument();
-    format!("pass --team {} or run `sluice team share none {argument}` to use that team's object", owner.name())
+    format!(
+        "pass --team {} (with AWS's tools, use that team's key), or run `sluice team share none {argument}`",
+        owner.name()
+    )
 }
 
 fn warning(message: String, owner: &Owner, at: &str) -> Diagnostic {

@@ -126,6 +126,7 @@ impl Transfer {
         grants::check_move(view, &transfer.objects)?;
         let arrival = Arrival { view, owner: Owner::from_name(&team.name), moved: &moved };
         arrival.check_caller_plans()?;
+        transfer.warnings.extend(arrival.stack_credential_warning());
         transfer.warnings.extend(unknown_calls_warning(view, moved.keys(), moved.values()));
         transfer.warnings.extend(transfer.default_credential_warning(view, &team));
         uses.append(&mut key_uses);
@@ -221,7 +222,12 @@ impl Transfer {
             .filter(|_| !team.name.is_empty() && !team.allow_default_credential())?;
         self.objects.keys().find(|object| matches!(object.table, Table::RestApi | Table::Function))?;
         let message = format!("team {} may not use the default credential, so calls that rely on it fail", team.name);
-        Some(as_warning(fault("default-credential-denied", "team", message, "grant it with `sluice team set`")))
+        Some(as_warning(fault(
+            "default-credential-denied",
+            "team",
+            message,
+            "grant it with `sluice team set --allow-default-credential`",
+        )))
     }
 
     /// Reports the uses and the stacks' edits that the change breaks.
@@ -238,7 +244,15 @@ impl Transfer {
                 (true, true) => "a share is not enough for this use; move both objects, or pass --force",
                 (false, _) => "remove that use first, or pass --force",
             };
-            fault("team-boundary", "", format!("{user} would lose access to {}", label(view, used)), hint)
+            let mut message = format!("{user} would lose access to {}", label(view, used));
+            let is_provider = (user.table, used.table) == (Table::Stack, Table::Function)
+                && stacks.uses.contains(&(user.clone(), used.clone()));
+            if is_provider && self.allows_edit(view, user, used) {
+                message.push_str(
+                    ", except that its custom resources keep sending their properties to that function's team",
+                );
+            }
+            fault("team-boundary", "", message, hint)
         });
         problems.collect()
     }

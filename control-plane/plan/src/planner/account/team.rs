@@ -4,9 +4,10 @@ use sluice_model::{level::FOURTH, owner::OwnerId};
 use sluice_proto::{model::Team, raft::Table};
 
 use crate::{
-    document::resource_kind::row,
+    document::{read, resource_kind::row},
     error::AdminError,
     planner::{OperationPlan, Planner, checked, planned},
+    team::changed_stack_credential,
 };
 
 impl Planner<'_> {
@@ -24,7 +25,12 @@ impl Planner<'_> {
             None => String::new(),
         };
         self.leveled(&mut team)?;
-        let warnings = checked(&team)?;
+        let mut warnings = checked(&team)?;
+        if !self.view.ids_of_team(&team.name, Table::Stack).is_empty() {
+            let of_account = || read::default_credential(self.view);
+            let next = team.default_credential.clone().or_else(of_account);
+            warnings.extend(changed_stack_credential(former_credential.clone().or_else(of_account), next.as_deref()));
+        }
         if let Some(name) = team.default_credential.as_ref().filter(|name| Some(*name) != former_credential.as_ref()) {
             self.check_default_credential(name)?;
         }
@@ -35,7 +41,7 @@ impl Planner<'_> {
 
     /// Nodes trust the endpoints of a default credential, so no team's member may have chosen them.
     fn check_default_credential(&self, name: &str) -> Result<(), AdminError> {
-        if self.view.get(Table::Credential, &[name]).is_some() && self.view.owns(Table::Credential, name) {
+        if self.view.owns(Table::Credential, name) && self.view.get(Table::Credential, &[name]).is_some() {
             return Ok(());
         }
         let hint = format!("run `sluice credential create {name}`, or `sluice team assign none credential/{name}`");
