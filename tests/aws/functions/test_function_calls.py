@@ -277,7 +277,7 @@ def test_a_teams_function_stays_within_its_team(production):
     caller.iam.attach_role_policy(RoleName=caller.name, PolicyArn=attached)
     grant = ("iam", "grant", "create", "--function-role", caller.name, "--role")
     assert member.run(*grant, "deployer").returncode != 0
-    assert "cannot be admins" in production.run(*grant, "admin").stderr
+    assert "cannot be admins" in production.run(*grant, "admin", "--team", member.team).stderr
     granted = production.cli(*grant, "deployer", "--team", member.team)
     assert (granted["team"], granted["functions"]) == (member.team, [caller.name])
     own = caller.call("apigateway", "create_api_key", name="own")

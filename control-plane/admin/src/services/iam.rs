@@ -46,6 +46,7 @@ impl<R: Replica> iam_server::Iam for Admin<R> {
                 AdminError::not_found(format!("role {role_name} does not exist")).about(Kind::IamRole, &[&role_name])
             })?
             .document;
+        sluice_plan::team::check_edit(&view, sluice_proto::raft::Table::IamRole, std::slice::from_ref(&role_name))?;
         let seconds = if duration_seconds == 0 { limits::ROLE_SESSION_SECONDS_DEFAULT } else { duration_seconds };
         let (least, most) = (*limits::ROLE_SESSION_SECONDS.start(), longest(&role));
         if !(least..=most).contains(&seconds) {

@@ -6,7 +6,7 @@ use prost::Message as _;
 use sluice_model::{
     day::DAY_MS,
     level,
-    log_group::{RETENTION_DAYS_MAX, function_groups, row_key},
+    log_group::{FUNCTION_GROUP_PREFIX, RETENTION_DAYS_MAX, function_groups, row_key},
 };
 use sluice_proto::{
     model::{Function, LogGroup, LogResourcePolicy},
@@ -17,6 +17,7 @@ use super::{OperationPlan, Planner, checked, level_fits, planned, put_row, remov
 use crate::{
     document::{read, resource_kind::row},
     error::AdminError,
+    team::check_edit,
 };
 
 /// Maximum number of obsolete deletion records removed when a log group is deleted.
@@ -31,8 +32,13 @@ impl Planner<'_> {
     ) -> Result<OperationPlan, AdminError> {
         let is_requested = group.retention_enforced.take() == Some(true);
         self.leveled(&mut group)?;
-        let warnings = checked(&group)?;
+        let mut warnings = checked(&group)?;
         let (current, expected) = self.present(&group, expected)?;
+        // A function's default group exists implicitly, so storing it decides the retention of that function's output.
+        let function = group.log_group_name.strip_prefix(&row_key(FUNCTION_GROUP_PREFIX));
+        if let Some(function) = function.filter(|_| current.is_none()) {
+            warnings.extend(check_edit(self.view, Table::Function, &[function.to_owned()])?);
+        }
         // A retention that was stored while it had no effect must not start to delete events when, say, a tag changes.
         let is_inherited = current.as_ref().is_some_and(|current| {
             !current.document.retention_enforced() && current.document.retention_in_days == group.retention_in_days

@@ -3,7 +3,7 @@
 use bytes::Bytes;
 use sluice_model::{
     CredentialKey,
-    owner::{Owner, ReadScope},
+    owner::{NameUse, Owner, ReadScope, Selection},
     part::key_is_valid,
     ssm::{owned_by_stack, retained_by_stack},
     staging::{BOOTSTRAP, TABLES, is_bootstrap_parameter, parameter_id},
@@ -17,7 +17,7 @@ use crate::proposal::stack_rows;
 /// What a caller can do with a bucket or parameter.
 #[derive(Clone)]
 pub(super) enum Access {
-    /// Another owner shares it with the caller.
+    /// It is another owner's, and the caller can only read it.
     Shared,
     /// It is the caller's, and only its stack can change or delete it.
     InStack,
@@ -33,6 +33,12 @@ fn find(view: &StateView, scope: &ReadScope, table: Table, id: &str) -> Option<(
         let is_bootstrap = stored.name == BOOTSTRAP || is_bootstrap_parameter(&stored.name);
         let is_shared = ownership.shared_with.iter().any(|name| scope.includes(&Owner::from_name(name)));
         return (is_bootstrap || is_shared).then_some((stored, Access::Shared));
+    }
+    // A deployment tool finds its bucket through a stack's name, which a member may have chosen, and uploads before it changes the stack.
+    if *scope == ReadScope::AllOwners
+        && matches!(Owner::Platform.selection(&ownership, NameUse::Edit), Selection::Denied(_))
+    {
+        return Some((stored, Access::Shared));
     }
     let row = row_ref(table, id);
     let access = match stack_rows::owner(view, &row) {
@@ -52,7 +58,7 @@ pub(crate) struct BucketEntry {
 }
 
 impl BucketEntry {
-    /// Finds a bucket. A team cannot choose its bucket's name, so for an operator without a team the name is as good as an ID.
+    /// Finds a bucket. A team cannot choose its bucket's name, so the name hides no outside bucket from an operator without a team.
     pub(super) fn find(view: &StateView, scope: &ReadScope, name: &str) -> Option<Self> {
         let (stored, access) = find(view, scope, Table::StagingBucket, name)?;
         let region = String::from_utf8(stored.bytes.to_vec()).ok()?;
@@ -85,6 +91,10 @@ impl Parameter {
     pub(crate) fn rejection(&self, operation: &str, name: &str) -> String {
         match self.access {
             Access::Retained(_) => retained_by_stack(operation, name),
+            Access::Shared if !is_bootstrap_parameter(name) => format!(
+                "The parameter {name} belongs to another owner, and a share does not allow {operation}. Use a key of that owner, or \
+                 move the parameter with `sluice team assign`"
+            ),
             Access::Shared | Access::InStack => owned_by_stack(operation, name),
         }
     }

@@ -37,7 +37,8 @@ pub(super) async fn serve<R: Replica>(bucket: &Bucket<R>, head: &Parts, body: Ou
     check_supported(head, &request)?;
     let is_read_only = matches!(bucket.entry.access, Access::Shared) && !bucket.entry.is_bootstrap;
     if is_read_only && !head.method.is_safe() {
-        return Err(S3Error::new(StatusCode::FORBIDDEN, "AccessDenied", "Only its owner can change a shared bucket"));
+        let message = "The bucket belongs to another owner's stack; use another stack name, or a key of that owner";
+        return Err(S3Error::new(StatusCode::FORBIDDEN, "AccessDenied", message));
     }
     let region = bucket.entry.region.as_str();
     let buffered = if let OutsideBody::Buffered(bytes) = &body { bytes.clone() } else { bytes::Bytes::new() };

@@ -1,11 +1,7 @@
 //! `Config.Get`: one document.
 
 use sluice_identity::OperatorRole;
-use sluice_model::{
-    limits::USAGE_DAYS_MAX,
-    owner::{NameUse, Selection},
-    team::owning_object,
-};
+use sluice_model::limits::USAGE_DAYS_MAX;
 use sluice_plan::{
     document::{read, resource_kind::ResourceKind as _},
     error::AdminError,
@@ -94,8 +90,7 @@ pub(super) async fn get<R: Replica>(
     }
     let methods = methods::of_resources(&view, std::slice::from_ref(&stored), method_detail);
     let team = super::summary::owning_team(&view, layout.table, &name.ids).unwrap_or_default();
-    let protected_name = owning_object(layout.table, &name.ids)
-        .is_some_and(|(table, id)| matches!(view.selection(table, id, NameUse::Edit), Selection::Denied(_)));
+    let protected_name = super::summary::has_protected_name(&view, layout.table, &name.ids);
     let shared_with = super::summary::shares(&view, layout.table, &name.ids);
     let (related, related_count) = match name.ids.as_slice() {
         [id] if message.with_related => relations(view, kind, id.clone()).await?,

@@ -1,5 +1,9 @@
 //! The summary form of `Config.List`: what a table of objects shows, without the fields that can be large.
 
+use sluice_model::{
+    owner::{NameUse, Selection},
+    team::owning_object,
+};
 use sluice_plan::{StateView, document::read};
 use sluice_proto::{
     admin::{ListReply, Stored},
@@ -22,8 +26,18 @@ pub(super) fn summarize(view: &StateView, table: Table, reply: &mut ListReply) {
 
 /// Returns the team that owns a document, unless the caller is a team's member.
 pub(super) fn owning_team(view: &StateView, table: Table, ids: &[String]) -> Option<String> {
-    let (table, id) = sluice_model::team::owning_object(table, ids).filter(|_| view.team().is_none())?;
+    let (table, id) = owning_object(table, ids).filter(|_| view.team().is_none())?;
     view.owner(table, id).team().map(str::to_owned)
+}
+
+/// Returns whether the caller needs the ID or the team of a document in order to change it.
+pub(super) fn has_protected_name(view: &StateView, table: Table, ids: &[String]) -> bool {
+    match owning_object(table, ids).filter(|_| view.team().is_none()) {
+        // These receive secrets, and a member can rename them after they were shared.
+        Some((table @ (Table::RestApi | Table::ApiKey), id)) => view.ownership(table, id).protected_name,
+        Some((table, id)) => matches!(view.selection(table, id, NameUse::Edit), Selection::Denied(_)),
+        None => false,
+    }
 }
 
 /// Returns the owners with which a top-level object is shared, unless the caller is a team's member.

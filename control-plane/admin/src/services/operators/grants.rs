@@ -96,7 +96,9 @@ async fn put<R: Replica>(admin: &Admin<R>, call: &Call, message: PutGrantRequest
         Some(Key::FunctionRole(name)) => {
             let (id, team) = (grants::roles::grant_id(&name), message.team);
             let plan = move |view: View<R::Tables>, stamp: &Stamp, _| {
-                // The grant is limited to the role's owner, whoever that is.
+                if team.is_empty() {
+                    sluice_plan::team::check_edit(&view, Table::IamRole, std::slice::from_ref(&name))?;
+                }
                 let view = OwnerView::for_row(&view, Table::IamRole, &[&name]);
                 let rows = vec![role_grant_row(&view, &name, role, &team, stamp)?];
                 Ok(Intent { uploads: Uploads::default(), rows, told: () })

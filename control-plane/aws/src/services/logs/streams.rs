@@ -137,7 +137,8 @@ async fn permitted_streams(
             Stream::Stage { api_id, .. } => stored_ownership(admin, Kind::RestApi, api_id.clone()).await?,
             Stream::Function { name, .. } => stored_ownership(admin, Kind::Function, name.clone()).await?,
         };
-        if writer.is_some_and(|writer| Owner::from_name(&writer.team).may_use(group)) {
+        // The reader's own streams have no team here. A member's group of the same name must not hide them.
+        if writer.is_some_and(|writer| writer.team.is_empty() || Owner::from_name(&writer.team).may_use(group)) {
             permitted.insert(stream);
         }
     }
