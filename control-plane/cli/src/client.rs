@@ -72,6 +72,11 @@ impl Client {
         })
     }
 
+    /// Checks that the command may change, or send data to, every object that it has resolved by name.
+    pub(crate) fn check_selected(&self) -> Result<(), CliError> {
+        self.foreign_names.check(|_| true)
+    }
+
     /// Returns the URL of the node that responded last.
     pub(crate) fn url(&self) -> &str {
         &self.nodes[self.preferred.get()].0
@@ -87,7 +92,8 @@ impl Client {
         message: Q,
         send: impl AsyncFn(Channel, Request<Q>) -> Result<Response<R>, Status>,
     ) -> Result<R, CliError> {
-        self.foreign_names.check_change()?;
+        // `Session::commit` has checked which objects its operations change.
+        self.foreign_names.check(|_| false)?;
         self.unary(limit, message, send).await.map_err(CallError::into_write_error)
     }
 
@@ -114,7 +120,7 @@ impl Client {
         message: Q,
         send: impl AsyncFn(Channel, Request<Q>) -> Result<Response<R>, Status>,
     ) -> Result<R, CliError> {
-        self.foreign_names.check_change()?;
+        self.check_selected()?;
         let deadline = Instant::now() + limit;
         self.select_responding_node().await;
         let mut errors = AttemptErrors::default();
@@ -169,7 +175,7 @@ impl Client {
         limit: Option<Duration>,
         one: impl AsyncFn(Channel, Option<Duration>) -> Result<R, Status>,
     ) -> Result<R, CliError> {
-        self.foreign_names.check_change()?;
+        self.check_selected()?;
         self.rounds(limit, one).await.map_err(CallError::into_write_error)
     }
 

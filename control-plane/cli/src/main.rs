@@ -68,7 +68,7 @@ fn run(cli: Cli, output: Output) -> Result<Exit, CliError> {
         .map_err(|failure| CliError::failed(format!("cannot start the async runtime: {failure}")))?;
     runtime.block_on(async {
         match cli.command {
-            command if cli.global.team.is_some() && !command.uses_session() => {
+            command if command.rejects_team_flag(&cli.global) => {
                 Err(CliError::usage("this command cannot act within a team; omit --team"))
             }
             Command::Dev(command) => command.run(output).await.map(|()| Exit::Done),
@@ -96,6 +96,15 @@ fn run(cli: Cli, output: Output) -> Result<Exit, CliError> {
 }
 
 impl Command {
+    /// Returns whether `--team` was given to a command that it cannot limit.
+    fn rejects_team_flag(&self, global: &args::Global) -> bool {
+        if matches!(self, Self::Team(_)) {
+            // The positional TEAM of these commands hides the flag from the parsed arguments.
+            return std::env::args_os().any(|word| word == "--team" || word.to_string_lossy().starts_with("--team="));
+        }
+        global.team.is_some() && !self.uses_session()
+    }
+
     /// Returns whether the command calls a running cluster as an operator.
     fn uses_session(&self) -> bool {
         !matches!(

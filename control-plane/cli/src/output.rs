@@ -6,6 +6,7 @@
 pub(crate) mod document;
 pub(crate) mod escape;
 pub(crate) mod flag_names;
+pub(crate) mod owner_warnings;
 pub(crate) mod plural;
 pub(crate) mod shell;
 pub(crate) mod stale;
@@ -134,7 +135,7 @@ impl Output {
 
     /// Prints `value` as YAML if that format is selected, and otherwise as JSON.
     pub(crate) fn value(self, value: &Value) {
-        let value = &*stale_nodes::added_to(value);
+        let value = &*owner_warnings::added_to(stale_nodes::added_to(value));
         match self.format {
             Format::Yaml => self.text(yaml(value).trim_end()),
             Format::Table | Format::Json => self.text(&format!("{value:#}")),
@@ -181,6 +182,7 @@ impl Output {
 
     /// Prints warnings in table output. JSON and YAML results contain them instead.
     pub(crate) fn warnings(self, diagnostics: &[Diagnostic]) {
+        owner_warnings::record(diagnostics);
         for diagnostic in diagnostics.iter().take(WARNINGS_SHOWN) {
             self.note(&diagnostic_text(&flag_names::in_diagnostic(self.flags, diagnostic)));
         }

@@ -6,8 +6,9 @@ import pytest
 from files_support import document, rest_api, write
 from harness import error_of, eventually
 from lambda_support import create_function, definition, unique
-from ownership_support import MOCK, Caller, calls_function, function, restarted_without
+from ownership_support import MOCK, Caller, calls_function, credential, function, restarted_without
 from secure_cluster import start_control_nodes
+from stack_support import Stack, resource
 
 HOLD = ("--max-feature-level", "4")
 
@@ -24,9 +25,7 @@ def failure(caller, *arguments):
 
 
 def warnings(caller, *arguments):
-    done = caller.run(*arguments)
-    assert done.returncode == 0, done.stderr
-    return done.stderr
+    return " ".join(caller.cli(*arguments).get("ownerWarnings", []))
 
 
 def test_the_name_of_a_members_function_selects_it_only_for_reads(production, shop):
@@ -75,7 +74,72 @@ def test_the_team_flag_is_enforced_or_refused(production, shop):
     assert "cannot act in team" in failure(shop, "key", "list", "--team", "other")
     assert "omit --team" in failure(production, "cluster", "token", "create", "--role", "data", "--team", shop.team)
     assert "omit --team" in failure(production, "context", "list", "--team", shop.team)
+    assert "omit --team" in failure(production, "--team", "other", "team", "get", shop.team)
     assert "omit the flag" in failure(production, "key", "list", "--team", "none")
+
+
+def test_the_name_of_a_members_stack_or_function_does_not_lead_to_its_bucket_or_log(production, shop):
+    stack = Stack(shop.client("cloudformation")).create({"ServerlessDeploymentBucket": resource("S3::Bucket")})
+    upload = {"Bucket": stack.ids()["ServerlessDeploymentBucket"], "Key": "template", "Body": b"secret"}
+    assert error_of(production.client("s3").put_object, **upload)[1] == "AccessDenied"
+    production.cli("team", "share", "none", f"bucket/{upload['Bucket']}")
+    production.client("s3").put_object(**upload)
+
+    group = {"logGroupName": "/aws/lambda/" + create_function(shop.client("lambda"))["FunctionName"]}
+    logs = production.client("logs")
+    assert shop.team in error_of(logs.delete_log_group, **group)[2]
+    assert shop.team in error_of(logs.put_retention_policy, **group, retentionInDays=1)[2]
+    shop.client("logs").put_retention_policy(**group, retentionInDays=1)
+
+
+@pytest.mark.slow
+def test_the_name_of_a_shared_api_selects_it_for_references_but_not_for_changes(production, shop, tmp_path):
+    first = unique("pets")
+    name = unique("payroll")
+    shop.cli("apply", "-f", write(tmp_path, rest_api(first, MOCK)))
+    production.cli("team", "share", "none", f"api/{first}")
+    shop.cli("api", "set", first, f"name={name}")
+    route = ["route", "create", name, "POST /", "--backend", "http://127.0.0.1:9"]
+    (tmp_path / "requests").write_text("/\n")
+    compare = ["compare", name, "--stage", "prod", "--against", production.gateway, "--requests", tmp_path / "requests"]
+    for command in (compare, ["stage", "set", name, "prod", "variables/secret=x"], ["api", "deploy", name, "--stage", "prod"], route):
+        assert f"--team {shop.team}" in failure(production, *command)
+    production.cli("plan", "attach", production.cli("plan", "create", unique("plan"))["id"], name, "prod")
+
+
+@pytest.mark.slow
+def test_another_credential_for_existing_stacks_is_a_warning(production, tmp_path):
+    bank = production.member()
+    name = unique("aws")
+    production.cli("apply", "-f", write(tmp_path, credential(name)))
+    stack = Stack(bank.client("cloudformation")).create({"Key": resource("ApiGateway::ApiKey")})
+    changed = production.cli("apply", "-f", write(tmp_path, document("Team", bank.team, defaultCredential=name)))
+    assert "stack-credential-changed" in json.dumps(changed)
+    assert "stack-credential-changed" in json.dumps(production.cli("team", "assign", "none", f"stack/{stack.name}"))
+
+
+@pytest.mark.slow
+def test_the_name_of_a_members_role_gets_no_grant_or_session(production, shop):
+    name = unique("role")
+    shop.cli("iam", "role", "create", name)
+    for command in (["iam", "grant", "create", "--function-role", name, "--role", "viewer"], ["iam", "role", "assume", name]):
+        assert f"--team {shop.team}" in failure(production, *command)
+        production.cli(*command, "--team", shop.team)
+
+
+@pytest.mark.slow
+def test_a_members_log_group_does_not_hide_the_platforms_output(production, shop):
+    name = unique("next")
+    group = {"logGroupName": f"/aws/lambda/{name}"}
+    shop.client("logs").create_log_group(**group)
+    create_function(production.client("lambda"), FunctionName=name)
+
+    def has_events():
+        production.client("lambda").invoke(FunctionName=name)
+        assert production.client("logs").filter_log_events(**group)["events"]
+
+    eventually(has_events)
+    assert shop.client("logs").filter_log_events(**group)["events"] == []
 
 
 @pytest.mark.slow
@@ -98,7 +162,7 @@ def test_objects_from_level_4_and_assigned_ones_stay_editable_by_name(tmp_path):
         shop = Caller(nodes, "shop")
 
         def edits(name):
-            return [["function", "set", name, "--variable", "A=b"], ["api", "deploy", name, "--stage", "prod"]]
+            return [["function", "set", name, "--variable", "A=b"], ["api", "deploy", name, "--stage", "prod", "--no-wait"]]
 
         def objects(name):
             return function(name), rest_api(name, calls_function(name))

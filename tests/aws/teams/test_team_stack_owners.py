@@ -157,7 +157,7 @@ def test_a_name_selects_an_assigned_stack_with_a_warning(production, shop):
     stack.client.create_change_set(**stack.arguments(api_keys(3, "key"), ChangeSetName="next"))
     assert stack.update(api_keys(2, "key")).reasons().count(warning) == 3
     shop.client("apigateway").get_api_key(apiKey=stack.ids()["Key1"])
-    assert production.cli("stack", "delete", stack.name, "--yes", "--wait")["diagnostics"][0]["message"] == warning
+    assert production.cli("stack", "delete", stack.name, "--yes", "--wait")["ownerWarnings"] == [warning]
 
 
 @pytest.mark.slow

@@ -4,17 +4,29 @@
 
 use std::cell::RefCell;
 
-use sluice_proto::{admin::GetReply, model::Diagnostic};
+use sluice_model::{match_document, owner::PLATFORM};
+use sluice_proto::{
+    admin::{GetReply, operation},
+    model::{Diagnostic, Ref},
+};
 
 use crate::{
     error::{CliError, Exit},
-    output::Output,
+    output::{Output, owner_warnings},
 };
+
+/// An object that its name does not select for a change.
+struct ProtectedObject {
+    id: String,
+    /// A share lets the platform's own objects refer to it by name.
+    is_shared: bool,
+    error: String,
+}
 
 /// The errors and warnings for the command's next change.
 #[derive(Default)]
 pub(super) struct ForeignNames {
-    error: RefCell<Option<String>>,
+    protected: RefCell<Vec<ProtectedObject>>,
     warnings: RefCell<Vec<(Output, Diagnostic)>>,
 }
 
@@ -25,27 +37,45 @@ impl ForeignNames {
         let message = format!("{object} belongs to team {team}");
         let remedy = format!("pass --team {team} or the ID {id} if that is intended");
         if reply.protected_name {
-            self.error.replace(Some(format!("{message}; {remedy}")));
+            let is_shared = reply.shared_with.iter().any(|owner| owner == PLATFORM);
+            let error = format!("{message}; {remedy}");
+            self.protected.borrow_mut().push(ProtectedObject { id: id.to_owned(), is_shared, error });
             return;
         }
-        let warning = sluice_model::Diagnostic::warning("team-object", "", message).hint(remedy).into();
+        let warning = sluice_model::Diagnostic::warning(owner_warnings::CODE, "", message).hint(remedy).into();
         let mut warnings = self.warnings.borrow_mut();
         if warnings.iter().all(|(_, other)| *other != warning) {
             warnings.push((output, warning));
         }
     }
 
-    /// Prints the pending warnings.
+    /// Prints the pending warnings before a call. `is_changed` returns whether the call can change the object with an ID.
     ///
     /// # Errors
-    /// A name selected an object that only its ID, `--team` or a share can select for a change.
-    pub(super) fn check_change(&self) -> Result<(), CliError> {
-        if let Some(message) = self.error.borrow().clone() {
-            return Err(CliError::new(Exit::Failed, "denied", message));
+    /// The call changes a protected object, or can refer to one that is not shared.
+    pub(super) fn check(&self, is_changed: impl Fn(&str) -> bool) -> Result<(), CliError> {
+        if let Some(object) = self.protected.borrow().iter().find(|one| !one.is_shared || is_changed(&one.id)) {
+            return Err(CliError::new(Exit::Failed, "denied", object.error.clone()));
         }
         for (output, warning) in self.warnings.take() {
             output.warnings(&[warning]);
         }
         Ok(())
+    }
+}
+
+/// Returns whether an operation can change the API or API key `id`, or a part of it.
+pub(super) fn can_change(operation: &operation::Kind, id: &str) -> bool {
+    let is_target =
+        |target: Option<&Ref>| target.and_then(|target| target.ids.first()).is_some_and(|first| first == id);
+    match operation {
+        operation::Kind::Patch(patch) => is_target(patch.target.as_ref()),
+        operation::Kind::Delete(delete) => is_target(delete.target.as_ref()),
+        operation::Kind::Put(put) => {
+            let Some(kind) = put.document.as_ref().and_then(|document| document.kind.as_ref()) else { return true };
+            let fields = match_document!(kind, document => serde_json::to_value(document));
+            fields.ok().is_none_or(|fields| fields["id"] == id || fields["apiId"] == id)
+        }
+        _ => true,
     }
 }

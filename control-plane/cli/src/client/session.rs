@@ -22,6 +22,7 @@ use crate::{
         Client,
         contexts::Contexts,
         credential::{Credential, both, trusted},
+        foreign_names::can_change,
         kinds::API,
         resource_kind::ResourceKind,
     },
@@ -230,6 +231,7 @@ impl Session {
 
     /// Commits operations as one revision, for a caller that waits for the data nodes itself.
     pub(crate) async fn commit(&self, operations: Vec<operation::Kind>) -> Result<ChangeReply, CliError> {
+        self.client.foreign_names.check(|id| operations.iter().any(|one| can_change(one, id)))?;
         let operations = operations.into_iter().map(|kind| Operation { kind: Some(kind) }).collect();
         let message = ChangeRequest { request_id: self.requests.next(), operations };
         let reply = self
@@ -276,7 +278,8 @@ impl Session {
                 let word = resource_kind.word;
                 Err(CliError::not_found(format!("no {word} has the ID or name {named}; see `sluice {word} list`")))
             }
-            [id] if !has_id && teams.contains_key(id) => {
+            // The control node checks a kind whose ID counts as its name.
+            [id] if !has_id && resource_kind.id_chars.is_some() && teams.contains_key(id) => {
                 let (_, reply) = self.get_by(resource_kind, &[id], GetRequest::default()).await?;
                 self.client.foreign_names.record(&format!("{} {named}", resource_kind.word), id, &reply, self.output);
                 Ok(id.clone())

@@ -201,6 +201,8 @@ impl Compare {
 
     async fn load_stage(&self, session: &Session) -> Result<(RestApi, Router), CliError> {
         let (name, api_id) = (&self.api, session.id_of(&API, &self.api).await?);
+        // The API's backends receive the requests and their secret headers.
+        session.client.check_selected()?;
         let (api, stage) =
             (session.find(&API, &[&api_id]).await?, session.find(&STAGE, &[&api_id, &self.stage]).await?);
         match (api, stage) {

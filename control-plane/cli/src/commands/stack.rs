@@ -18,7 +18,7 @@ use crate::{
         resource_kind::pages,
         session::{RESPONSE_BYTES_MAX, Session},
     },
-    error::{CliError, Exit, diagnostic_json},
+    error::{CliError, Exit},
     output::{
         plural::counted,
         table::{self, Column, column, time},
@@ -127,11 +127,7 @@ impl Delete {
             if status == "DELETE_COMPLETE" || (is_running && !self.wait) {
                 session.report_stale_nodes(None).await;
                 let verb = if is_running { "deleting" } else { "deleted" };
-                let mut result = summary_json(&stack);
-                if warning.is_some() {
-                    result["diagnostics"] = warning.iter().map(diagnostic_json).collect();
-                }
-                session.output.either(&result, &format!("{verb} stack {name}"));
+                session.output.either(&summary_json(&stack), &format!("{verb} stack {name}"));
                 return Ok(());
             }
             let hint = format!("see `sluice stack events {name}`");
