@@ -6,7 +6,14 @@ import pytest
 from files_support import document, rest_api, write
 from harness import error_of, eventually
 from lambda_support import create_function, definition, unique
-from ownership_support import MOCK, Caller, calls_function, credential, function, restarted_without
+from ownership_support import (
+    MOCK,
+    Caller,
+    calls_function,
+    credential,
+    function,
+    restarted_without,
+)
 from secure_cluster import start_control_nodes
 from stack_support import Stack, resource
 
@@ -162,7 +169,7 @@ def test_objects_from_level_4_and_assigned_ones_stay_editable_by_name(tmp_path):
         shop = Caller(nodes, "shop")
 
         def edits(name):
-            return [["function", "set", name, "--variable", "A=b"], ["api", "deploy", name, "--stage", "prod", "--no-wait"]]
+            return [["function", "set", name, "--variable", "A=b"], ["api", "deploy", name, "--stage", "prod", "--wait", "false"]]
 
         def objects(name):
             return function(name), rest_api(name, calls_function(name))
