@@ -13,14 +13,13 @@ use sluice_model::{
     team::table_of_kind,
 };
 use sluice_proto::{
-    model::{CallerBinding, Ownership, Team},
+    model::{CallerBinding, Function, Ownership, Team},
     raft::Table,
 };
 
 use crate::{
     hash::hash128,
     input::rows::{RowChange, Rows},
-    integration::function::version::LocalFunction,
     throttle::{Throttle, ThrottleId, limit_from},
 };
 
@@ -138,10 +137,9 @@ impl Teams {
     }
 
     /// Returns whether a function can have no process, because its reserved concurrency or its team's limit is 0.
-    pub fn is_disabled(&self, function: &LocalFunction) -> bool {
-        let team = self.function_owner(&function.document.function_name);
-        function.document.reserved_concurrent_executions == Some(0)
-            || team.is_some_and(|team| team.processes_max == Some(0))
+    pub fn is_disabled(&self, function: &Function) -> bool {
+        let team = self.function_owner(&function.function_name);
+        function.reserved_concurrent_executions == Some(0) || team.is_some_and(|team| team.processes_max == Some(0))
     }
 
     /// Returns the team that owns a VPC link.

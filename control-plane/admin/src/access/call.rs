@@ -1,5 +1,7 @@
 //! The context of one admin call: caller, deadline and request ID.
 
+pub(crate) mod acting_team;
+
 use std::{
     sync::Arc,
     time::{Duration, Instant},
@@ -15,8 +17,8 @@ use sluice_proto::raft::{AuditCall, RequestId, Stamp};
 use sluice_state::View;
 use uuid::{NoContext, Timestamp, Uuid};
 
+use self::acting_team::ActingTeam;
 use super::{
-    acting_team::{self, ActingTeam},
     iam::IamPrincipal,
     operators::restrict,
     origin::Origin,

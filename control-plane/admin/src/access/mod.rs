@@ -1,7 +1,6 @@
 //! The caller of an admin method: its identity, origin and permissions.
 
 pub(crate) mod account_rule;
-pub(crate) mod acting_team;
 pub(crate) mod alarm_topics;
 pub(crate) mod call;
 pub(crate) mod deployment_session;

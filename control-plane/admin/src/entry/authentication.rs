@@ -169,7 +169,7 @@ fn admit(view: &StateView, principal: Principal, request: &mut Request<Body>) ->
     if let Some(value) = request.headers_mut().remove(sluice_model::owner::ACTING_TEAM_METADATA) {
         let team = String::from_utf8_lossy(value.as_bytes());
         let path = request.uri().path().to_owned();
-        crate::access::acting_team::limit(view, &principal, &path, &team, request.extensions_mut())?;
+        crate::access::call::acting_team::limit(view, &principal, &path, &team, request.extensions_mut())?;
     }
     principal.insert_into(request.extensions_mut());
     Ok(())

@@ -16,7 +16,8 @@ use sluice_plan::{
     StateView,
     document::read,
     error::{AdminError, Reason},
-    planner::{Tools, topic_credential},
+    planner::Tools,
+    team::topic_credential,
 };
 use sluice_proto::{
     model::Account,

@@ -21,7 +21,6 @@ mod row;
 mod served;
 mod stage;
 mod stage_review;
-mod subject;
 mod usage;
 mod vpc_link;
 
@@ -51,7 +50,7 @@ use crate::{
     },
     error::AdminError,
     secrets::Secrets,
-    team::explain_missing,
+    team::{explain_missing, select_owner},
 };
 
 pub(crate) use crate::document::change::PENDING;
@@ -60,7 +59,7 @@ pub use crate::document::{
     change::{checked, put_row, removal},
 };
 pub use account::implicit_foreign_accounts;
-pub use alarm::review::{alarm_obstacles, topic_credential};
+pub use alarm::review::alarm_obstacles;
 pub(crate) use auto_deploy::AutoDeployed;
 pub use auto_deploy::changed_apis;
 pub(crate) use closed::newly_closed;
@@ -219,7 +218,7 @@ pub fn plan_for_owner(
             _ => error.under(&format!("operations[{index}]")),
         };
         ids.start_operation(index);
-        let (view, warning) = subject::select(dry_run.view(), operation).map_err(place)?;
+        let (view, warning) = select_owner(dry_run.view(), operation).map_err(place)?;
         let next = Planner::for_owner(&view, tools, ids, stamp).operation(operation);
         let mut next = next.map_err(|error| place(explain_missing(&view, error)))?;
         next.warnings.extend(warning);

@@ -8,12 +8,11 @@ use sluice_proto::{
     raft::Table,
 };
 
-use super::rows::ObjectId;
+use super::{rows::ObjectId, topics::topic_credential};
 use crate::{
     StateView,
     document::read,
     error::{AdminError, fault},
-    planner::topic_credential,
 };
 
 /// The objects that one move gives to an owner.

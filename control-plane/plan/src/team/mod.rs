@@ -19,6 +19,7 @@ mod sealed;
 mod selection;
 #[cfg(test)]
 mod tests;
+mod topics;
 mod transfer;
 mod upgrade;
 mod uses;
@@ -31,8 +32,9 @@ pub use grants::grant_fits;
 pub use reservation::RestoredIds;
 pub use rows::{ObjectId, claim, claim_named, claim_upload};
 pub(crate) use sealed::SealedValueCheck;
-pub(crate) use selection::{check_definition, explain_missing};
+pub(crate) use selection::{check_definition, explain_missing, operation::select_owner};
 pub use selection::{check_edit, check_upsert};
+pub use topics::topic_credential;
 pub use transfer::{StackLinks, Transfer};
 pub use upgrade::{record_ownership, stamp_grants, unreviewed_shares, upgrade};
 pub use uses::document_roles;

@@ -2,6 +2,8 @@
 //!
 //! A team's member needs neither, because other owners' objects do not exist in its view.
 
+pub(super) mod operation;
+
 use sluice_model::{
     owner::{NameUse, Owner, Selection},
     team::owning_object,

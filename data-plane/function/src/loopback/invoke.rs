@@ -93,7 +93,7 @@ impl Invoker {
     ) -> CallResult {
         let functions = self.functions.clone();
         let is_event = invocation_type == "Event";
-        if teams.is_disabled(&function) {
+        if teams.is_disabled(&function.document) {
             functions.count_throttle(&teams, &function, &event);
             return Err(CallError::throttled("Rate Exceeded."));
         }

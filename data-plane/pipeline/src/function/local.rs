@@ -87,7 +87,7 @@ pub(super) async fn invoke(
     match header(INVOCATION_TYPE).as_deref() {
         // AWS: a reserved concurrency of 0 disables the function.
         _ if function.document.reserved_concurrent_executions == Some(0) => return Ok(throttle(&event)),
-        Some("Event") if teams.is_disabled(function) => return Ok(throttle(&event)),
+        Some("Event") if teams.is_disabled(&function.document) => return Ok(throttle(&event)),
         Some("Event") => {
             let late = |_| Fault::new(FaultKind::Timeout, "the event was not stored within the integration timeout");
             return timeout(left, Box::pin(enqueue(core, teams, function, event))).await.map_err(late);

@@ -23,8 +23,7 @@ use tower::{Layer, Service};
 
 use crate::{
     access::{
-        acting_team::ActingTeam,
-        call::{ForwardedRequestId, leave_by, request_id_at, timeout_of},
+        call::{ForwardedRequestId, acting_team::ActingTeam, leave_by, request_id_at, timeout_of},
         forwarded,
         origin::Origin,
         permission::Permission,

@@ -25,8 +25,7 @@ use tower::ServiceExt as _;
 
 use crate::{
     access::{
-        acting_team,
-        call::{ForwardedRequestId, leave_by},
+        call::{ForwardedRequestId, acting_team, leave_by},
         forwarded,
         origin::Origin,
     },

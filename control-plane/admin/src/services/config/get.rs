@@ -25,6 +25,22 @@ use crate::{
     },
 };
 
+/// Checks that the caller may see the secret values of a document of `kind`.
+fn require_value_reader(call: &Call, kind: Kind) -> Result<(), AdminError> {
+    let is_member = call.acting_owner.is_none() && call.owner().team().is_some();
+    match kind {
+        Kind::Method => call.require(OperatorRole::Deployer, "the backend credentials of a method"),
+        Kind::RouteIntegration => call.require(OperatorRole::Deployer, "the backend credentials of an integration"),
+        // A team has no admin, and Terraform reads the values of its keys.
+        Kind::ApiKey if is_member => call.require(OperatorRole::Deployer, "the value of an API key"),
+        _ => call.require(OperatorRole::Admin, "the value of an API key"),
+    }
+}
+
+fn missing_ref() -> AdminError {
+    AdminError::invalid("ref", "the kind and IDs of the resource are required", "")
+}
+
 /// Reads a document. With `show_value`, also decrypts an API key's value or an integration's credentials, and audits the read.
 pub(super) async fn get<R: Replica>(
     admin: &Admin<R>,
@@ -32,18 +48,10 @@ pub(super) async fn get<R: Replica>(
     message: GetRequest,
 ) -> Result<Response<GetReply>, AdminError> {
     let method_detail = message.methods();
-    let name =
-        message.r#ref.ok_or_else(|| AdminError::invalid("ref", "the kind and IDs of the resource are required", ""))?;
+    let name = message.r#ref.ok_or_else(missing_ref)?;
     let (kind, layout) = read::named(&name, "ref")?;
-    if message.show_value && kind == Kind::Method {
-        call.require(OperatorRole::Deployer, "the backend credentials of a method")?;
-    } else if message.show_value && kind == Kind::RouteIntegration {
-        call.require(OperatorRole::Deployer, "the backend credentials of an integration")?;
-    } else if message.show_value {
-        // A team has no admin, and Terraform reads the values of its keys.
-        let is_member = call.acting_owner.is_none() && call.owner().team().is_some();
-        let least = if is_member && kind == Kind::ApiKey { OperatorRole::Deployer } else { OperatorRole::Admin };
-        call.require(least, "the value of an API key")?;
+    if message.show_value {
+        require_value_reader(call, kind)?;
     }
     let view = fresh_view(&admin.replica, call, message.stale).await?;
     let (document, version) = read::document(&view, kind, &name.ids).ok_or_else(|| {

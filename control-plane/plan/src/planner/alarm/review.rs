@@ -3,16 +3,11 @@
 use sluice_model::{
     Diagnostic,
     check::alarm::cloudwatch::{all_actions, has_topic, is_arn, is_topic, unavailable_reason},
-    ids::ACCOUNT_ID,
     level,
-    owner::Owner,
 };
-use sluice_proto::{
-    model::{Account, Alarm},
-    raft::Table,
-};
+use sluice_proto::{model::Alarm, raft::Table};
 
-use crate::{StateView, document::read};
+use crate::{StateView, team::topic_credential};
 
 const AT: &str = "alarmActions";
 
@@ -26,25 +21,6 @@ pub fn alarm_obstacles(view: &StateView, alarm: &Alarm) -> Vec<Diagnostic> {
         }
         None => action_warnings(view, alarm),
     }
-}
-
-/// Returns the name of the credential with which the alarms of `owner` publish to SNS.
-///
-/// # Errors
-/// The command with which an admin can provide it. A team needs the same rights as for a relayed call.
-pub fn topic_credential(view: &StateView, owner: &Owner) -> Result<String, String> {
-    let account = read::by_id::<Account>(&view.for_owner(Owner::Platform), ACCOUNT_ID).unwrap_or_default();
-    let name = read::default_credential_for(view, owner).ok_or("sluice account set --default-credential NAME")?;
-    let Some(team) = owner.team() else { return Ok(name) };
-    if !view.team_settings(team).unwrap_or_default().allow_relay() {
-        return Err(format!("sluice team set {team} --allow-relay"));
-    }
-    let mut services = account.relay_services;
-    if services.iter().any(|service| service == "*" || service == "sns") {
-        return Ok(name);
-    }
-    services.push("sns".to_owned());
-    Err(format!("sluice account set --relay-services {}", services.join(",")))
 }
 
 pub(super) fn action_warnings(view: &StateView, alarm: &Alarm) -> Vec<Diagnostic> {

@@ -19,7 +19,7 @@ use crate::{
 ///
 /// # Errors
 /// The operation names an object that the caller cannot select by name.
-pub(super) fn select<'a>(
+pub(crate) fn select_owner<'a>(
     view: &'a StateView<'a>,
     operation: &Operation,
 ) -> Result<(OwnerView<'a>, Option<Diagnostic>), AdminError> {

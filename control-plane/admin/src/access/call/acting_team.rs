@@ -8,7 +8,7 @@ use sluice_plan::{
     error::{AdminError, Reason},
 };
 
-use super::{principal::Principal, restrictions::is_open_to_members};
+use crate::access::{principal::Principal, restrictions::is_open_to_members};
 
 /// The team that a request names in its metadata; a request extension.
 #[derive(Debug, Clone)]
