@@ -46,6 +46,7 @@ pub(crate) async fn with_requests(
         more,
         stages: stages.iter().map(|stage| stage.stage_name.clone()).collect(),
         incomplete_reason,
+        ..BreakingChanges::default()
     }
 }
 

@@ -147,8 +147,8 @@ fn count(found: &DiffReply) -> usize {
 impl Drift {
     fn to_json(&self) -> Value {
         let Self { from, to, stages, found } = self;
-        let breaking = found.breaking.as_ref().map(|BreakingChanges { items, more, stages, incomplete_reason }| {
-            let items = Vec::from_iter(items.iter().map(|BreakingChange { route, kind, message, certain, requests }| {
+        let breaking = found.breaking.as_ref().map(|BreakingChanges { items, more, stages, incomplete_reason, .. }| {
+            let items = Vec::from_iter(items.iter().map(|BreakingChange { route, kind, message, certain, requests, .. }| {
                 json!({"route": route, "kind": kind, "message": message, "certain": certain, "requests": requests})
             }));
             json!({"items": items, "more": more, "stages": stages, "incompleteReason": incomplete_reason})
@@ -179,7 +179,7 @@ impl Drift {
     }
 }
 
-fn breaking_text(BreakingChanges { items, more, stages, incomplete_reason }: &BreakingChanges) -> String {
+fn breaking_text(BreakingChanges { items, more, stages, incomplete_reason, .. }: &BreakingChanges) -> String {
     let stages = if stages.is_empty() { String::new() } else { format!(" on {}", stages.join(", ")) };
     let mut lines = vec![format!("\nbreaking changes, with the requests of the last 7 days{stages}:")];
     let at_least = if incomplete_reason.is_some() { "at least " } else { "" };
