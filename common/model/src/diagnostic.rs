@@ -2,8 +2,13 @@
 //!
 //! All problems are reported at once, each with its field path. The list has a size limit and counts the entries that it omits.
 
+pub mod codes;
+mod effect;
+pub mod redaction;
+
 use std::{borrow::Cow, fmt};
 
+pub use self::effect::{Code, Effect, Remedy};
 use crate::limits;
 
 /// Whether a diagnostic is an error or a warning.
@@ -41,18 +46,18 @@ pub struct Diagnostic {
 }
 
 impl Diagnostic {
-    /// An error without a hint.
+    /// An error without a hint. Credentials in the message's URLs are hidden.
     pub fn error(code: impl Into<Cow<'static, str>>, at: impl Into<String>, message: impl Into<String>) -> Self {
         Self {
             severity: Severity::Error,
             code: code.into(),
             at: at.into(),
-            message: message.into(),
+            message: redaction::redact_urls(message.into()),
             hint: String::new(),
         }
     }
 
-    /// A warning without a hint.
+    /// A warning without a hint. For a warning about a configuration, pass one of [`codes`], which states the effect.
     pub fn warning(code: impl Into<Cow<'static, str>>, at: impl Into<String>, message: impl Into<String>) -> Self {
         Self { severity: Severity::Warning, ..Self::error(code, at, message) }
     }
@@ -67,6 +72,17 @@ impl Diagnostic {
     /// Returns whether this is an error, which causes the configuration to be rejected.
     pub fn is_error(&self) -> bool {
         self.severity == Severity::Error
+    }
+
+    /// Orders diagnostics from harmless warnings, which have 0, to errors.
+    fn seriousness(&self) -> u8 {
+        match codes::find(&self.code) {
+            _ if self.is_error() => 4,
+            Some(code) if code.is_blocking() => 3,
+            Some(code) if code.has_step() => 1,
+            Some(code) if code.effect() == Effect::Neither => 0,
+            _ => 2,
+        }
     }
 }
 
@@ -111,6 +127,7 @@ pub struct Diagnostics {
     items: Vec<Diagnostic>,
     omitted: usize,
     has_errors: bool,
+    seriousness_max: u8,
 }
 
 impl Diagnostics {
@@ -119,9 +136,16 @@ impl Diagnostics {
         Self::default()
     }
 
-    /// Adds a diagnostic. If the list is full, only counts it as omitted.
+    /// Adds a diagnostic. If the list is full, counts it as omitted. If it is more serious than all the others, the last one is
+    /// omitted instead, so that harmless warnings cannot hide a harmful one.
     pub fn push(&mut self, diagnostic: Diagnostic) {
         self.has_errors |= diagnostic.is_error();
+        let seriousness = diagnostic.seriousness();
+        if seriousness > self.seriousness_max && self.items.len() == limits::DIAGNOSTICS_MAX {
+            self.items.pop();
+            self.omitted += 1;
+        }
+        self.seriousness_max = self.seriousness_max.max(seriousness);
         if self.items.len() < limits::DIAGNOSTICS_MAX {
             self.items.push(Diagnostic { at: truncate_path(diagnostic.at), ..diagnostic });
         } else {
@@ -192,7 +216,7 @@ impl Diagnostics {
                 1 => "1 more problem is not listed".to_owned(),
                 more => format!("{more} more problems are not listed"),
             };
-            messages.push(Diagnostic { severity, ..Diagnostic::error("more", "", text) }.into());
+            messages.push(Diagnostic { severity, ..Diagnostic::error(codes::MORE, "", text) }.into());
         }
         messages
     }
@@ -244,6 +268,15 @@ mod tests {
         list.error("e", "late", "m");
         assert_eq!((list.len(), list.omitted(), list.has_errors()), (limits::DIAGNOSTICS_MAX, 1, true));
         assert_eq!(list.into_messages().last().unwrap().message, "1 more problem is not listed");
+    }
+
+    #[test]
+    fn harmless_warnings_do_not_hide_a_harmful_one() {
+        let harmless = vec![codes::FIELD_IGNORED; limits::DIAGNOSTICS_MAX];
+        let all = harmless.into_iter().chain([codes::PATH_LEFT_OUT, codes::FUNCTION_MISSING]);
+        let list: Diagnostics = all.map(|code| Diagnostic::warning(code, "", "")).collect();
+        assert_eq!(list.iter().next_back().unwrap().code, "path-left-out");
+        assert_eq!(list.omitted(), 2);
     }
 
     #[test]

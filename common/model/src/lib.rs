@@ -56,7 +56,7 @@ pub mod waf_arn;
 
 pub use aws_account::AwsAccount;
 pub use credential::CredentialKey;
-pub use diagnostic::{Diagnostic, Diagnostics, Severity};
+pub use diagnostic::{Code, Diagnostic, Diagnostics, Effect, Remedy, Severity, codes};
 pub use digest::{Digest, RowHash, RowHasher, StateDigest};
 pub use level::LEVEL;
 pub use revision::Revision;

@@ -32,7 +32,7 @@ pub enum Target {
 
 /// The error for an invalid VPC link target.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
-#[error("expected HOST:PORT or an SRV record name such as _http._tcp.NAME, found {found:?}")]
+#[error("expected HOST:PORT or an SRV record name such as _http._tcp.NAME, found {:?}", crate::diagnostic::redaction::redact_url(.found))]
 pub struct NotATarget {
     found: String,
 }

@@ -2,6 +2,7 @@
 
 use sluice_model::{
     check::{self, authorizer::JWT},
+    codes,
     protocol::Protocol,
 };
 use sluice_proto::model::{Authorizer, JwtAdditionalClaim, JwtConfiguration, JwtIssuer};
@@ -47,7 +48,7 @@ pub(crate) fn read(name: &str, scheme: &Node<'_>, node: &Node<'_>, protocol: Pro
     };
     if kind != JWT && node.field("jwtConfiguration").is_some() {
         let (message, hint) = ("`jwtConfiguration` is ignored", "it applies only to the type jwt");
-        node.document.problems.warn("field-ignored", node.at_field("jwtConfiguration"), message, hint);
+        node.document.problems.warn(codes::FIELD_IGNORED, node.at_field("jwtConfiguration"), message, hint);
     }
     if is_http && kind == "REQUEST" && authorizer.authorizer_payload_format_version.is_none() {
         let message = "a Lambda authorizer of an HTTP API requires `authorizerPayloadFormatVersion`";

@@ -2,6 +2,8 @@
 //!
 //! AWS: "Set the OpenAPI basePath property".
 
+use sluice_model::codes;
+
 use crate::{
     node::{Dialect, Node},
     path::{PathProblem, PathTemplate},
@@ -72,5 +74,5 @@ fn warn(root: &Node<'_>, path: &str, at: &str) {
     }
     let message = format!("the base path `{path}` is ignored: routes use the paths as written");
     let hint = "use --basepath prepend, or append the base path to --backend if only the backend expects it";
-    root.document.problems.warn("base-path-ignored", at.to_owned(), message, hint);
+    root.document.problems.warn(codes::BASE_PATH_IGNORED, at.to_owned(), message, hint);
 }

@@ -5,7 +5,7 @@
 
 use serde_json::{Map, Value};
 use sluice_model::{
-    Diagnostic,
+    Code, Diagnostic, codes,
     nearest::{did_you_mean, nearest},
 };
 
@@ -207,19 +207,19 @@ impl Object {
 
     /// Warns about one unknown field.
     pub(crate) fn warn(&self, node: &Node<'_>, field: &str) {
-        node.document.problems.warn_of_one(|| {
-            let (code, message, hint) = self.described(field, node.document.dialect);
+        let code = ignored_code(field);
+        node.document.problems.warn_of_one(code, || {
+            let (message, hint) = self.described(field, node.document.dialect);
             Diagnostic::warning(code, node.at_field(field), message).hint(hint)
         });
     }
 
-    fn described(&self, field: &str, dialect: Dialect) -> (&'static str, String, String) {
+    fn described(&self, field: &str, dialect: Dialect) -> (String, String) {
         if is_extension(field) {
-            let (message, hint) = extension(field);
-            return ("extension-ignored", message, hint);
+            return extension(field);
         }
         if holds(self.unread, field) {
-            return ("field-ignored", format!("`{field}` is ignored"), UNREAD.to_owned());
+            return (format!("`{field}` is ignored"), UNREAD.to_owned());
         }
         let (other, version) = match dialect {
             Dialect::Swagger2 => (Dialect::OpenApi3, "OpenAPI 3"),
@@ -227,10 +227,21 @@ impl Object {
         };
         let message = format!("`{field}` is not a field of {}", self.name);
         if self.has(field, other) {
-            return ("field-ignored", message, format!("it exists only in {version}"));
+            return (message, format!("it exists only in {version}"));
         }
-        ("field-ignored", message, did_you_mean(field, self.fields(dialect).split(' ')))
+        (message, did_you_mean(field, self.fields(dialect).split(' ')))
     }
+}
+
+/// Returns the code for a field that the import ignores. A misplaced or misspelled access restriction leaves its routes open.
+pub(crate) fn ignored_code(field: &str) -> Code {
+    let (restriction, harmless) = if is_extension(field) {
+        let name = field.get(OF_AWS.len()..).unwrap_or_default();
+        (nearest(name, ["auth", "authorizer", "policy"]), codes::EXTENSION_IGNORED)
+    } else {
+        (nearest(field, ["security"]), codes::FIELD_IGNORED)
+    };
+    if restriction.is_some() { codes::PROTECTION_IGNORED } else { harmless }
 }
 
 /// Returns the message and hint for a misplaced, unsupported or misspelled AWS extension.

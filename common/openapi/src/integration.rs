@@ -4,6 +4,7 @@
 
 use std::collections::BTreeMap;
 
+use sluice_model::{codes, credential::is_credential};
 use sluice_proto::model::{Integration, IntegrationResponse, TlsConfig};
 
 use crate::{aggregation, fields, node::Node};
@@ -50,8 +51,9 @@ pub(crate) fn mappings<'d>(owner: &Node<'d>, key: &'d str) -> BTreeMap<String, S
         if node.value.is_string() {
             return Some((name.to_owned(), text));
         }
+        let text = if node.value.is_number() && is_credential(name) { "NUMBER".to_owned() } else { text };
         let message = format!("expected a mapping expression, found {text}; this parameter mapping is ignored");
-        node.warn("mapping-ignored", message, format!("write \"'{text}'\" for a static value"));
+        node.warn(codes::MAPPING_IGNORED, message, format!("write \"'{text}'\" for a static value"));
         None
     });
     entries.collect()
@@ -110,7 +112,7 @@ fn responses(node: &Node<'_>) -> BTreeMap<String, IntegrationResponse> {
         if found.insert(status_code.clone(), made).is_some() {
             let message =
                 format!("this response replaces another integration response with the status code {status_code}");
-            response.warn("response-replaced", message, "combine the selection patterns with `|`");
+            response.warn(codes::RESPONSE_REPLACED, message, "combine the selection patterns with `|`");
         }
     }
     found

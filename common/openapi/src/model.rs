@@ -5,7 +5,7 @@
 use std::collections::{BTreeMap, HashMap};
 
 use serde_json::Value;
-use sluice_model::{check, limits::DESCRIPTION_CHARS_MAX};
+use sluice_model::{check, codes, limits::DESCRIPTION_CHARS_MAX};
 use sluice_proto::model::Model;
 
 use crate::{
@@ -78,7 +78,7 @@ impl<'d> Models<'d> {
             }
         }
         let hint = "model names can contain only letters and digits";
-        self.document.problems.warn_of_each("model-renamed", renamed, hint);
+        self.document.problems.warn_of_each(codes::MODEL_RENAMED, renamed, hint);
     }
 
     /// Sets the current operation. Models for its inline schemas are named after it.
@@ -126,7 +126,11 @@ impl<'d> Models<'d> {
             Value::Bool(false) if is_request => {}
             Value::Number(_) | Value::String(_) | Value::Array(_) if is_request => {
                 let message = "this value is not a JSON schema, so request bodies are not validated against it";
-                schema.warn("model-left-out", message, "write an object, such as {$ref: '#/components/schemas/NAME'}");
+                schema.warn(
+                    codes::MODEL_LEFT_OUT,
+                    message,
+                    "write an object, such as {$ref: '#/components/schemas/NAME'}",
+                );
                 return None;
             }
             _ => return None,

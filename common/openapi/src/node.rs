@@ -6,7 +6,7 @@
 use std::{collections::BTreeMap, fmt::Write as _, rc::Rc};
 
 use serde_json::{Map, Value};
-use sluice_model::{Diagnostic, Diagnostics};
+use sluice_model::{Code, Diagnostic, Diagnostics};
 
 use crate::{
     problems::Problems,
@@ -142,7 +142,7 @@ impl<'d> Node<'d> {
         self.document.problems.error(code, self.at(), message, hint);
     }
 
-    pub(crate) fn warn(&self, code: &'static str, message: impl Into<String>, hint: impl Into<String>) {
+    pub(crate) fn warn(&self, code: Code, message: impl Into<String>, hint: impl Into<String>) {
         self.document.problems.warn(code, self.at(), message, hint);
     }
 

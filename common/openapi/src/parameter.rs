@@ -5,6 +5,8 @@
 
 use std::collections::BTreeMap;
 
+use sluice_model::codes;
+
 use crate::{fields, model::Models, node::Node, path::PathTemplate};
 
 /// The parameters of one operation.
@@ -42,7 +44,7 @@ impl<'d> Parameters<'d> {
             "path" if path.variables().any(|variable| variable == name.strip_suffix('+').unwrap_or(&name)) => {}
             "path" => {
                 let message = format!("the path {path} has no parameter `{{{name}}}`; this parameter is ignored");
-                parameter.warn("parameter-left-out", message, "correct the parameter name or the path");
+                parameter.warn(codes::PARAMETER_LEFT_OUT, message, "correct the parameter name or the path");
             }
             "query" => drop(self.required.insert(location("querystring", &name), is_required)),
             "header" => drop(self.required.insert(location("header", &name), is_required)),

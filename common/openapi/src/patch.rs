@@ -15,7 +15,7 @@ use std::collections::BTreeMap;
 
 use serde::{Serialize, de::DeserializeOwned};
 use serde_json::{Map, Value, json};
-use sluice_model::{Diagnostics, check};
+use sluice_model::{Diagnostics, check, codes};
 use sluice_proto::model::{Authorizer, GatewayResponse, Method, Model, RequestValidator, RestApi};
 
 use crate::{ImportedApi, node::Node};
@@ -154,7 +154,7 @@ fn each<D: Patched>(patches: &Node<'_>, documents: &mut [D]) {
     }
     for (name, patch) in patches {
         patch.warn(
-            "patch-unused",
+            codes::PATCH_UNUSED,
             format!(
                 "this patch (extra settings written by a Sluice export) is ignored because the file does not define \
                  `{name}`"

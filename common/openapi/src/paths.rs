@@ -6,7 +6,7 @@
 use std::collections::{BTreeMap, BTreeSet, HashMap};
 
 use serde_json::Value;
-use sluice_model::nearest::nearest;
+use sluice_model::{codes, nearest::nearest};
 use sluice_proto::model::{Method, Resource};
 
 use crate::{
@@ -51,7 +51,7 @@ pub(crate) fn read<'d>(
     tree.insert(&base, &root);
     let mut methods = Vec::new();
     if root.field("paths").is_none() {
-        root.warn("paths-missing", "the file has no `paths`: the API will have no routes", "");
+        root.warn(codes::PATHS_MISSING, "the file has no `paths`: the API will have no routes", "");
     }
     for (path, entry) in root.entries_of("paths") {
         if document.problems.expansion.is_exceeded() || tree.resources.len() > sluice_model::limits::RESOURCES_MAX {
@@ -87,7 +87,7 @@ pub(crate) fn template<'d>(path: &'d str, entry: &Node<'d>) -> Option<PathTempla
         }
         Err(PathProblem::Mixed(segment)) => {
             let message = format!("the path segment `{segment}` mixes text and parameters; this path is skipped");
-            entry.warn("path-left-out", message, "use one parameter for the whole segment");
+            entry.warn(codes::PATH_LEFT_OUT, message, "use one parameter for the whole segment");
             None
         }
     }
@@ -99,7 +99,7 @@ pub(crate) fn verbs<'d>(item: &Node<'d>) -> Vec<(&'static str, Node<'d>)> {
         report_unknown(item, field, value);
     }
     if let Some(trace) = item.field("trace") {
-        trace.warn("verb-left-out", "the method TRACE is not supported; this operation is skipped", "");
+        trace.warn(codes::VERB_LEFT_OUT, "the method TRACE is not supported; this operation is skipped", "");
     }
     for (field, verb) in VERBS {
         // An omitted YAML value is null. Report it, or the operation would be silently dropped.
@@ -124,7 +124,12 @@ fn report_unknown(item: &Node<'_>, field: &str, value: &Value) {
         item.document.problems.error("verb-unknown", item.at_field(field), message, hint);
     } else if fields::OPERATION.has(field, item.document.dialect) {
         let message = format!("`{field}` is ignored at the path level");
-        item.document.problems.warn("field-ignored", item.at_field(field), message, "move it into each operation");
+        item.document.problems.warn(
+            fields::ignored_code(field),
+            item.at_field(field),
+            message,
+            "move it into each operation",
+        );
     } else {
         fields::PATH_ITEM.warn(item, field);
     }
@@ -198,13 +203,13 @@ impl Tree {
             )
         });
         let hint = "AWS requires the same name; rename them if the API must also run on AWS";
-        root.document.problems.warn_of_each("sibling-variables", each.collect(), hint);
+        root.document.problems.warn_of_each(codes::SIBLING_VARIABLES, each.collect(), hint);
         let count = self.resources.len();
         if count > AWS_RESOURCES_MAX {
             let message = format!("the API has {count} resources; AWS allows {AWS_RESOURCES_MAX} by default");
             let at = String::from("paths");
             root.document.problems.warn(
-                "aws-limit",
+                codes::AWS_LIMIT,
                 at,
                 message,
                 "Sluice accepts this; on AWS you would need a quota increase",
@@ -220,6 +225,6 @@ fn warn_of_missing_integrations(root: &Node<'_>, methods: &[Method]) {
         let others = if more == 0 { String::new() } else { format!(" and {more} more") };
         let message = format!("no integration is defined for {verb} {path}{others}, so the API cannot be deployed");
         let hint = "add x-amazon-apigateway-integration, or import with --backend URL";
-        root.document.problems.warn("integration-missing", String::from("paths"), message, hint);
+        root.document.problems.warn(codes::INTEGRATION_MISSING, String::from("paths"), message, hint);
     }
 }

@@ -10,7 +10,8 @@ use std::{
 
 use serde_json::Value;
 use sluice_model::{
-    diagnostic::{Diagnostic, Diagnostics, Severity},
+    codes,
+    diagnostic::{Code, Diagnostic, Diagnostics, Severity},
     limits::DIAGNOSTICS_MAX,
 };
 
@@ -40,7 +41,7 @@ impl Problems {
     }
 
     pub(crate) fn error(&self, code: &'static str, at: String, message: impl Into<String>, hint: impl Into<String>) {
-        let is_tolerated = code == "reference-missing" && self.tolerates_missing_models.get();
+        let is_tolerated = code == codes::REFERENCE_MISSING.name() && self.tolerates_missing_models.get();
         self.push(
             if is_tolerated { Severity::Warning } else { Severity::Error },
             code,
@@ -60,8 +61,8 @@ impl Problems {
         result
     }
 
-    pub(crate) fn warn(&self, code: &'static str, at: String, message: impl Into<String>, hint: impl Into<String>) {
-        self.push(Severity::Warning, code, at, message.into(), hint.into());
+    pub(crate) fn warn(&self, code: Code, at: String, message: impl Into<String>, hint: impl Into<String>) {
+        self.push(Severity::Warning, code.name(), at, message.into(), hint.into());
     }
 
     /// Adds the diagnostics in `found`, prepending `prefix` to their paths.
@@ -70,7 +71,7 @@ impl Problems {
     }
 
     /// Adds warnings for the first few `(path, message)` pairs, and a count of the rest.
-    pub(crate) fn warn_of_each(&self, code: &'static str, each: Vec<(String, String)>, hint: &str) {
+    pub(crate) fn warn_of_each(&self, code: Code, each: Vec<(String, String)>, hint: &str) {
         let more = each.len().saturating_sub(LISTED_ONE_BY_ONE);
         let mut last_at = String::new();
         for (at, message) in each.into_iter().take(LISTED_ONE_BY_ONE) {
@@ -88,11 +89,11 @@ impl Problems {
     }
 
     /// Adds the warning that `describe` builds. Frequent repeats of a message are only counted. `describe` is not called if the diagnostic
-    /// list is full.
-    pub(crate) fn warn_of_one(&self, describe: impl FnOnce() -> Diagnostic) {
+    /// list is full and the code is harmless.
+    pub(crate) fn warn_of_one(&self, code: Code, describe: impl FnOnce() -> Diagnostic) {
         let mut found = self.found.borrow_mut();
-        if found.len() >= DIAGNOSTICS_MAX {
-            return found.warning("more", "", "");
+        if !code.is_blocking() && found.len() >= DIAGNOSTICS_MAX {
+            return found.push(Diagnostic::warning(codes::MORE, "", ""));
         }
         let warning = describe();
         let mut alike = self.alike.borrow_mut();
@@ -111,7 +112,7 @@ impl Problems {
         // A full list only counts further problems, so they are not remembered either.
         let is_new = if found.len() < DIAGNOSTICS_MAX { seen.insert(key) } else { !seen.contains(&key) };
         if is_new {
-            found.push(Diagnostic { severity, code: code.into(), at, message, hint });
+            found.push(Diagnostic { severity, hint, ..Diagnostic::error(code, at, message) });
         }
     }
 

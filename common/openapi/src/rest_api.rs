@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 
 use sluice_model::{
-    Diagnostics, check,
+    Diagnostics, check, codes,
     limits::{DESCRIPTION_CHARS_MAX, DOCUMENTATION_BYTES_MAX},
 };
 use sluice_proto::model::{EndpointConfiguration, RestApi};
@@ -100,12 +100,12 @@ pub(crate) fn servers<'d>(root: &Node<'d>) -> Vec<Node<'d>> {
     let mut servers = if node.value.is_array() {
         root.items_of("servers")
     } else {
-        node.warn("servers-invalid", "`servers` must be a list; it is read as one server", "write it as a list");
+        node.warn(codes::SERVERS_INVALID, "`servers` must be a list; it is read as one server", "write it as a list");
         vec![node]
     };
     servers.retain(|server| {
         if server.value.is_string() {
-            server.warn("servers-invalid", "a server must be a mapping; this one is ignored", "write `url: URL`");
+            server.warn(codes::SERVERS_INVALID, "a server must be a mapping; this one is ignored", "write `url: URL`");
         }
         !server.value.is_string()
     });
@@ -117,7 +117,7 @@ fn description(info: &Node<'_>) -> Option<String> {
     let mut text = info.text("description")?;
     if let Some((end, _)) = text.char_indices().nth(DESCRIPTION_CHARS_MAX) {
         let message = format!("the description is truncated to {DESCRIPTION_CHARS_MAX} characters");
-        info.document.problems.warn("description-cut", info.at_field("description"), message, "");
+        info.document.problems.warn(codes::DESCRIPTION_CUT, info.at_field("description"), message, "");
         text.truncate(end);
     }
     Some(text)
@@ -167,7 +167,7 @@ fn documentation(root: &Node<'_>) -> Option<String> {
         return Some(text);
     };
     let message = format!("the documentation is not imported: {problem}");
-    node.warn("documentation-ignored", message, "");
+    node.warn(codes::DOCUMENTATION_IGNORED, message, "");
     None
 }
 

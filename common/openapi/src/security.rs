@@ -5,7 +5,7 @@
 
 use std::collections::HashMap;
 
-use sluice_model::{check::authorizer::JWT, protocol::Protocol};
+use sluice_model::{check::authorizer::JWT, codes, protocol::Protocol};
 use sluice_proto::model::Authorizer;
 
 use crate::{
@@ -116,7 +116,7 @@ impl Schemes {
         if alternatives > 1 && is_enforced {
             let message = "alternative security requirements are not supported: a request must satisfy all listed \
                            requirements that Sluice can enforce";
-            owner.warn("security-alternatives", message, "list only one requirement");
+            owner.warn(codes::SECURITY_ALTERNATIVES, message, "list only one requirement");
         }
         if let Some(auth) = operation.field(AUTH).or_else(|| root.field(AUTH)) {
             fields::AUTH.check(&auth);
@@ -138,7 +138,7 @@ impl Schemes {
                 Some("NONE") => {
                     let message =
                         "the authorization type NONE contradicts the operation's `security`; `security` is enforced";
-                    auth.warn("auth-conflict", message, "write `security: []` to make an operation public");
+                    auth.warn(codes::AUTH_CONFLICT, message, "write `security: []` to make an operation public");
                 }
                 _ => auth.error("auth-invalid", "`type` must be AWS_IAM or NONE", "correct it"),
             }
@@ -177,7 +177,7 @@ impl Schemes {
                 if *kind == "CUSTOM" && scopes.value.as_array().is_some_and(|scopes| !scopes.is_empty()) {
                     let message =
                         format!("`{name}` is a Lambda authorizer, so the gateway does not check these scopes");
-                    scopes.warn("scopes-not-enforced", message, "check the scopes in the authorizer function");
+                    scopes.warn(codes::SCOPES_NOT_ENFORCED, message, "check the scopes in the authorizer function");
                 }
                 // Lambda authorizers do not use scopes, and OpenAPI requires an empty list for them.
                 let listed = scopes.value.as_array().filter(|_| *kind != "CUSTOM").into_iter().flatten();
@@ -186,7 +186,7 @@ impl Schemes {
             Some(Scheme::Unenforced { at, message }) => {
                 let message = format!("{message}; operations that use this scheme are not protected by it");
                 let hint = "protect these operations with an API key (header x-api-key) or an authorizer";
-                requirement.document.problems.warn("security-not-enforced", at.clone(), message, hint);
+                requirement.document.problems.warn(codes::SECURITY_NOT_ENFORCED, at.clone(), message, hint);
             }
             None if name == SAM_NONE => {}
             None => {

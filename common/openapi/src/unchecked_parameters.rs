@@ -4,6 +4,7 @@
 //! no field for anything else, so the import is the only place that can report it.
 
 use serde_json::Value;
+use sluice_model::codes;
 
 use crate::node::Node;
 
@@ -34,7 +35,7 @@ pub(crate) fn warn<'d>(item: &Node<'d>, operation: &Node<'d>) {
     if !unchecked.is_empty() {
         let message = format!("the request validator does not enforce {}", unchecked.join("; "));
         let hint = "only the presence of path, query and header parameters is validated; check the rest in the backend";
-        operation.warn("parameter-not-enforced", message, hint);
+        operation.warn(codes::PARAMETER_NOT_ENFORCED, message, hint);
     }
 }
 

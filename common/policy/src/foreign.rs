@@ -6,7 +6,7 @@
 use std::collections::BTreeSet;
 
 use serde_json::Value;
-use sluice_model::{AwsAccount, Diagnostic, iam::ACCOUNT};
+use sluice_model::{AwsAccount, Diagnostic, codes, iam::ACCOUNT};
 
 use crate::{key::KeyKind, pattern::Pattern, policy::Polarity};
 
@@ -54,12 +54,12 @@ pub fn foreign_account_warning(text: &str, account: &AwsAccount) -> Option<Diagn
             "the policy names other AWS accounts ({ids}); they grant no access, and a restriction on them applies to this \
              cluster too"
         );
-        Diagnostic::warning("policy-foreign-account", "", message)
+        Diagnostic::warning(codes::POLICY_FOREIGN_ACCOUNT, "", message)
             .hint("if an ID stands for this cluster, ask an admin to run `sluice account set --additional-account-ids`")
     } else {
         let message =
             format!("the policy names other AWS accounts ({ids}), and this cluster treats them all as its own");
-        Diagnostic::warning("policy-accounts-merged", "", message).hint(
+        Diagnostic::warning(codes::POLICY_ACCOUNTS_MERGED, "", message).hint(
             "ask an admin to run `sluice account set --account-id ID --foreign-accounts separate`, with \
              --additional-account-ids if further IDs stand for this cluster",
         )

@@ -8,7 +8,7 @@ pub(crate) mod management;
 use std::collections::BTreeSet;
 
 use serde_json::{Map, Value};
-use sluice_model::{AwsAccount, Diagnostic, Diagnostics, iam::ACCOUNT};
+use sluice_model::{AwsAccount, Diagnostic, Diagnostics, codes, iam::ACCOUNT};
 
 use crate::{
     foreign::foreign_account_warning,
@@ -55,7 +55,7 @@ pub fn lint(text: &str, attached: Attached, account_id: Option<&str>) -> Diagnos
             "the AWS account IDs {accounts} are treated as the same account, because a Sluice cluster has only one"
         );
         let hint = "distinguish callers by user or role name";
-        problems.push(Diagnostic::warning("policy-accounts-merged", "", message).hint(hint));
+        problems.push(Diagnostic::warning(codes::POLICY_ACCOUNTS_MERGED, "", message).hint(hint));
     }
     problems
 }
@@ -130,7 +130,7 @@ impl Linter<'_> {
                 {
                     let message = format!("the principal {name:?} matches no caller");
                     let hint = "use an account ID, or the ARN of a user or role";
-                    self.problems.push(Diagnostic::warning("policy-never-matches", element, message).hint(hint));
+                    self.problems.push(Diagnostic::warning(codes::POLICY_NEVER_MATCHES, element, message).hint(hint));
                 }
             }
         }
@@ -142,7 +142,7 @@ impl Linter<'_> {
         if !actions.iter().any(is_used) {
             let message =
                 format!("the policy statement has no effect: its actions match neither {}", ACTIONS.join(" nor "));
-            self.problems.warning("policy-never-matches", "Action", message);
+            self.problems.push(Diagnostic::warning(codes::POLICY_NEVER_MATCHES, "Action", message));
         }
     }
 
@@ -165,13 +165,13 @@ impl Linter<'_> {
                 let hint = "write execute-api:/STAGE/METHOD/PATH, with * for any part";
                 if is_void {
                     let message = format!("the policy resource {pattern:?} matches no request");
-                    self.problems.push(Diagnostic::warning("policy-never-matches", element, message).hint(hint));
+                    self.problems.push(Diagnostic::warning(codes::POLICY_NEVER_MATCHES, element, message).hint(hint));
                 } else if is_partial {
                     let message = format!(
                         "the policy resource {pattern:?} contains part of an API ID, but this API has a different ID \
                          in Sluice than on AWS"
                     );
-                    self.problems.push(Diagnostic::warning("policy-partial-api-id", element, message).hint(hint));
+                    self.problems.push(Diagnostic::warning(codes::POLICY_PARTIAL_API_ID, element, message).hint(hint));
                 }
             }
         }
@@ -203,7 +203,7 @@ impl Linter<'_> {
                 let message = format!(
                     "the policy resource {pattern:?} probably does not match the requests that you intend: {cause}"
                 );
-                self.problems.push(Diagnostic::warning("policy-never-matches", element, message).hint(hint));
+                self.problems.push(Diagnostic::warning(codes::POLICY_NEVER_MATCHES, element, message).hint(hint));
             }
         }
     }
@@ -220,7 +220,7 @@ impl Linter<'_> {
                             format!("Sluice does not set the condition key {key}, so it is evaluated as absent");
                         let hint = "negated, IfExists and ForAllValues conditions on this key are always true; all \
                                     other conditions on it are always false";
-                        self.problems.push(Diagnostic::warning("policy-key-absent", at, message).hint(hint));
+                        self.problems.push(Diagnostic::warning(codes::POLICY_KEY_ABSENT, at, message).hint(hint));
                     }
                     Some(KeyKind::Account) => values.iter().for_each(|value| self.note_account(value)),
                     Some(KeyKind::PrincipalArn) => values.iter().for_each(|value| self.principal_arn(value, &at)),
@@ -238,14 +238,14 @@ impl Linter<'_> {
                  the session, as on AWS"
             );
             let hint = "write arn:aws:iam::ACCOUNT:role/NAME";
-            self.problems.push(Diagnostic::warning("policy-never-matches", at, message).hint(hint));
+            self.problems.push(Diagnostic::warning(codes::POLICY_NEVER_MATCHES, at, message).hint(hint));
         } else if selects_by_path(pattern) {
             let message = format!(
                 "Sluice users and roles have no IAM paths, so the pattern {pattern:?} cannot be \
                  evaluated: it matches everyone in a restriction, and no one in a permission"
             );
             let hint = "select users and roles by name or by aws:PrincipalTag";
-            self.problems.push(Diagnostic::warning("policy-iam-path", at, message).hint(hint));
+            self.problems.push(Diagnostic::warning(codes::POLICY_IAM_PATH, at, message).hint(hint));
         }
     }
 

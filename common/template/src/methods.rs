@@ -36,13 +36,15 @@ pub(crate) enum CompiledArgument {
 }
 
 impl CompiledArgument {
-    pub(crate) fn new(method: &str, first: Option<&Expression>) -> Self {
-        let Some(Expression::Text(text)) = first else { return Self::Nothing };
+    /// Compiles a call's first argument if it is a constant. Fails if the method always throws for it.
+    pub(crate) fn new(method: &str, arguments: &[Expression]) -> Result<Self, String> {
+        let [Expression::Text(text), others @ ..] = arguments else { return Ok(Self::Nothing) };
         match method {
-            "path" | "json" => JsonPath::parse(text).map_or(Self::Nothing, Self::Path),
-            "replaceAll" | "replaceFirst" | "split" => Pattern::new(text).map_or(Self::Nothing, Self::Pattern),
-            "matches" => Pattern::whole(text).map_or(Self::Nothing, Self::Pattern),
-            _ => Self::Nothing,
+            "path" | "json" => JsonPath::parse(text).map(Self::Path).map_err(|problem| problem.message),
+            "replaceAll" | "replaceFirst" | "split" => Pattern::new(text).map(Self::Pattern),
+            "matches" => Pattern::whole(text).map(Self::Pattern),
+            "format" => format::check(text, others.len()).map(|()| Self::Nothing),
+            _ => Ok(Self::Nothing),
         }
     }
 }

@@ -38,6 +38,8 @@ pub(crate) struct SymbolTable {
     pub(crate) blocks: Vec<Box<[Node]>>,
     /// Whether the template uses `$velocityCount` or `$velocityHasNext`, which every loop iteration must then set.
     pub(crate) counts: bool,
+    /// The first call that throws because of a constant argument, with a description.
+    pub(crate) failing_call: Option<(SourceOffset, String)>,
     /// The names of defined macros. They affect only how escaped directives print.
     macros: Vec<String>,
 }
@@ -45,7 +47,7 @@ pub(crate) struct SymbolTable {
 impl SymbolTable {
     pub(crate) fn new() -> Self {
         let slots = NAMES.iter().enumerate().map(|(slot, name)| ((*name).to_owned(), slot)).collect();
-        Self { slots, blocks: Vec::new(), counts: false, macros: Vec::new() }
+        Self { slots, blocks: Vec::new(), counts: false, failing_call: None, macros: Vec::new() }
     }
 
     /// Returns the number of variables.

@@ -21,6 +21,7 @@ pub struct Template {
     /// The variable index of the built-in `$method`. It is `None` unless the template reads `$method.request`, so other templates can use
     /// that name freely.
     method: Option<Slot>,
+    failing_call: Option<Box<TemplateDiagnostic>>,
 }
 
 /// An error at a position in a template's source.
@@ -75,10 +76,17 @@ impl Template {
             Ok(nodes) => {
                 let (slots, counts) = (shared.slots(), shared.counts);
                 let method = shared.find_slot("method").filter(|_| text.contains("method.request"));
-                Ok(Self { text: text.into(), nodes, blocks: shared.blocks.into(), slots, counts, method })
+                let failing_call =
+                    shared.failing_call.map(|(place, message)| Box::new(TemplateDiagnostic::at(text, place, message)));
+                Ok(Self { text: text.into(), nodes, blocks: shared.blocks.into(), slots, counts, method, failing_call })
             }
             Err(wrong) => Err(vec![TemplateDiagnostic::at(text, wrong.place, wrong.message)]),
         }
+    }
+
+    /// Returns the first call whose constant format, pattern or JSON path is invalid or unsupported. A render that reaches it fails.
+    pub fn failing_call(&self) -> Option<&TemplateDiagnostic> {
+        self.failing_call.as_deref()
     }
 
     /// Renders the template, and stores its request and response overrides in `exchange.overrides`.
@@ -139,6 +147,19 @@ impl TemplateDiagnostic {
 mod tests {
     use super::*;
     use crate::Sample;
+
+    #[test]
+    fn a_call_is_reported_as_failing_only_if_rendering_fails() {
+        let formats = ["%e", "%#x", "%(d", "%d %<d", "%d %d", "%2$d", "%", "%05d%%%n", "%1$x %s"];
+        let formats = formats.map(|format| format!("$s.format('{format}', 1)"));
+        let others = ["$s.split('(')", "$s.matches('a+')", "$input.path('$[')", "$input.json('$.a')"];
+        let sample = Sample::from_json("{}").unwrap();
+        for call in formats.iter().map(String::as_str).chain(others) {
+            let template = Template::parse(&format!("#set($s = 'a'){call}")).unwrap();
+            let rendered = template.render(&mut sample.exchange(), Budget::default());
+            assert_eq!(template.failing_call().is_some(), rendered.is_err(), "{call}");
+        }
+    }
 
     #[test]
     fn a_trace_lists_reference_values_by_line() {

@@ -18,7 +18,7 @@ use std::{
 };
 
 use ipnet::IpNet;
-use sluice_model::{AwsAccount, Diagnostics, waf_arn::WafKind};
+use sluice_model::{AwsAccount, Diagnostic, Diagnostics, codes, waf_arn::WafKind};
 use sluice_proto::model::{
     IpSet, RegexPatternSet, RuleGroup, WafCustomResponseBody, WafRule, WafVisibilityConfig, WebAcl,
 };
@@ -242,7 +242,7 @@ impl<'a> Compiler<'a> {
             let flag = kind.flag();
             let message =
                 format!("a data node that runs without {flag} rejects all requests to the stages that use these rules");
-            self.problems.0.warning("database-required", "rules", message);
+            self.problems.0.push(Diagnostic::warning(codes::DATABASE_REQUIRED, "rules", message));
         }
     }
 

@@ -6,7 +6,7 @@
 #[cfg(feature = "tonic")]
 pub mod status;
 
-use sluice_model::diagnostic::truncate_path;
+use sluice_model::diagnostic::{redaction::redact_urls, truncate_path};
 use sluice_proto::{
     model::{Diagnostic, Kind, Ref},
     raft::RowRef,
@@ -207,10 +207,20 @@ pub fn fault(code: &str, at: impl Into<String>, message: impl Into<String>, hint
     Diagnostic {
         code: code.to_owned(),
         at: truncate_path(at.into()),
-        message: message.into(),
+        message: redact_urls(message.into()),
         hint: hint.into(),
         severity: "error".to_owned(),
     }
+}
+
+/// Creates a warning about the field `at`.
+pub fn warning(
+    code: sluice_model::Code,
+    at: impl Into<String>,
+    message: impl Into<String>,
+    hint: impl Into<String>,
+) -> Diagnostic {
+    sluice_model::Diagnostic::warning(code, truncate_path(at.into()), message).hint(hint).into()
 }
 
 /// Formats a diagnostic as `path: message`.

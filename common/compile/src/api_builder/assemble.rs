@@ -4,7 +4,7 @@ use std::sync::Arc;
 
 use ahash::AHashMap;
 use sluice_model::{
-    AwsAccount, Diagnostic, Diagnostics,
+    AwsAccount, Diagnostic, Diagnostics, codes,
     protocol::{DEFAULT, Protocol},
 };
 use sluice_proto::model::RestApi;
@@ -190,7 +190,8 @@ fn warn_of_binary_mocks(payloads: Option<&Payloads>, parts: &[Arc<CompiledPart>]
         let at = format!("{}.methodIntegration.contentHandling", method_path(method));
         let message = "requests to this MOCK integration match the API's binaryMediaTypes, so the request template \
                        cannot read their body";
-        problems.push(Diagnostic::warning("binary-mock", at, message).hint("set contentHandling to CONVERT_TO_TEXT"));
+        problems
+            .push(Diagnostic::warning(codes::BINARY_MOCK, at, message).hint("set contentHandling to CONVERT_TO_TEXT"));
     }
 }
 
@@ -240,7 +241,7 @@ fn build_routes(
                 format!("another resource with the same parent uses a different path parameter name: {other}");
             let hint = "AWS rejects this; Sluice accepts it, and each path uses its own parameter names";
             let at = format!("resources[{:?}].pathPart", resource.path);
-            problems.push(Diagnostic::warning("sibling-variables", at, message).hint(hint));
+            problems.push(Diagnostic::warning(codes::SIBLING_VARIABLES, at, message).hint(hint));
         }
     }
     for (place, method) in methods.iter().enumerate().filter(|(_, method)| is_indexed(protocol, &method.resource.path))

@@ -4,7 +4,7 @@
 //! are in `sluice-pipeline`.
 
 use http::{HeaderName, HeaderValue};
-use sluice_model::{Diagnostic, Diagnostics};
+use sluice_model::{Diagnostic, Diagnostics, codes};
 use sluice_proto::model::GatewayResponse;
 
 use crate::{
@@ -85,7 +85,7 @@ fn body(content_type: &str, text: &str, problems: &mut Diagnostics) -> Result<Ga
         );
         let hint = "as on AWS, gateway response templates support only variable substitution: $context.NAME, \
              $stageVariables.NAME, $method.request.{path|querystring|header}.NAME";
-        problems.push(Diagnostic::warning("not-evaluated", at, message).hint(hint));
+        problems.push(Diagnostic::warning(codes::NOT_EVALUATED, at, message).hint(hint));
     }
     Ok(GatewayBody { content_type: header, pieces })
 }

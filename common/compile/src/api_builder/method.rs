@@ -2,7 +2,7 @@
 
 use std::{collections::BTreeSet, sync::Arc};
 
-use sluice_model::{Diagnostic, Diagnostics, Digest, check::authorizer::JWT};
+use sluice_model::{Diagnostic, Diagnostics, Digest, check::authorizer::JWT, codes};
 use sluice_proto::model::{Integration, Method};
 
 use crate::{
@@ -123,7 +123,7 @@ fn compile_integration(
 ) -> Option<MethodIntegration> {
     if integration.integration_target.is_some() && !integration.r#type.starts_with("HTTP") {
         let message = "integrationTarget is ignored: only HTTP and HTTP_PROXY integrations use it";
-        problems.push(Diagnostic::warning("field-ignored", "integrationTarget", message));
+        problems.push(Diagnostic::warning(codes::FIELD_IGNORED, "integrationTarget", message));
     }
     match integration.r#type.as_str() {
         "HTTP_PROXY" => {

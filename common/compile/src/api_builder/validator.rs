@@ -6,7 +6,7 @@
 use std::{collections::BTreeSet, sync::Arc};
 
 use ahash::AHashMap;
-use sluice_model::{Diagnostic, Diagnostics};
+use sluice_model::{Diagnostic, Diagnostics, codes};
 use sluice_proto::model::{Method, RequestValidator};
 
 use crate::{
@@ -33,7 +33,12 @@ impl RequestShape {
             let at = format!("requestParameters[{place:?}]");
             match ValueSource::parse(place, variables).or_else(SourceError::into_absent_value) {
                 Ok(source) => {
-                    problems.extend(absent_value_warning(&at, &source, "parameter validation rejects every request"));
+                    problems.extend(absent_value_warning(
+                        codes::PATH_PARAMETER_MISSING,
+                        &at,
+                        &source,
+                        "parameter validation rejects every request",
+                    ));
                     let name = place.splitn(4, '.').last().unwrap_or_default().into();
                     let source = match source {
                         ValueSource::Query(name) => ValueSource::MultiQuery(name),
@@ -108,7 +113,7 @@ fn models_of(
         };
         let range = MediaRange::new(key);
         if let Some((message, hint)) = media_type_problem(key, &range, &model, &models) {
-            problems.push(Diagnostic::warning("model-media-type", at, message).hint(hint));
+            problems.push(Diagnostic::warning(codes::MODEL_MEDIA_TYPE, at, message).hint(hint));
         }
         models.push((range, model));
     }

@@ -8,7 +8,7 @@ use std::{sync::Arc, time::Duration};
 
 use prost::Message as _;
 use regex::Regex;
-use sluice_model::{AwsAccount, Diagnostic, Diagnostics, Severity, check::authorizer::JWT, protocol::Protocol};
+use sluice_model::{AwsAccount, Diagnostic, Diagnostics, Severity, check::authorizer::JWT, codes, protocol::Protocol};
 use sluice_proto::model::{Authorizer, Integration};
 
 use crate::{
@@ -272,7 +272,11 @@ fn of_function(document: &Authorizer, protocol: Protocol, problems: &mut Diagnos
         }
     };
     if document.authorizer_credentials.is_some() {
-        problems.push(Diagnostic::warning("credentials-unused", "authorizerCredentials", function::CREDENTIALS_UNUSED));
+        problems.push(Diagnostic::warning(
+            codes::CREDENTIALS_UNUSED,
+            "authorizerCredentials",
+            function::CREDENTIALS_UNUSED,
+        ));
     }
     let mut found = Diagnostics::new();
     let timeout_in_millis = (protocol == Protocol::Http).then_some(HTTP_API_TIMEOUT_MS);

@@ -6,7 +6,7 @@ use std::collections::BTreeMap;
 
 use prost::Message;
 use sluice_model::{
-    AwsAccount, Diagnostic, Diagnostics, check,
+    AwsAccount, Diagnostic, Diagnostics, check, codes,
     domain::{TLS_POLICIES, tls_policy},
 };
 use sluice_policy::Attached;
@@ -31,7 +31,7 @@ pub fn check_access(entries: &[Entry], account: &AwsAccount) -> Diagnostics {
             let at = format!("authorizers[{:?}].identityValidationExpression", authorizer.name);
             let message = "REQUEST authorizers ignore identityValidationExpression, as on AWS";
             problems.push(
-                Diagnostic::warning("expression-unused", at, message)
+                Diagnostic::warning(codes::EXPRESSION_UNUSED, at, message)
                     .hint("validate the value in the authorizer function"),
             );
         }

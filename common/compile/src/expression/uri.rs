@@ -6,6 +6,7 @@
 use std::sync::Arc;
 
 use http::HeaderValue;
+use sluice_model::diagnostic::redaction::redact_url;
 
 use crate::expression::value_source::ValueSource;
 
@@ -106,7 +107,7 @@ pub(crate) fn names(text: &str) -> Box<[Box<str>]> {
 
 fn scheme_of(text: &str) -> Result<(Scheme, &str), UriError> {
     let (scheme, rest) = text.split_once("://").ok_or_else(|| UriError {
-        message: format!("the integration URI must begin with http:// or https://, found {text:?}"),
+        message: format!("the integration URI must begin with http:// or https://, found {:?}", redact_url(text)),
         hint: "use the backend's full URL",
     })?;
     match scheme.to_ascii_lowercase().as_str() {

@@ -6,7 +6,7 @@ use std::fmt;
 
 use http::HeaderName;
 use sluice_model::{
-    Diagnostic,
+    Code, Diagnostic,
     check::integration::aggregation::{ResultPart, result_source},
 };
 use sluice_template::json_path::JsonPath;
@@ -153,10 +153,10 @@ impl SourceError {
 }
 
 /// Returns a warning if `source` names a path parameter that the resource does not have.
-pub(crate) fn absent_value_warning(at: &str, source: &ValueSource, effect: &str) -> Option<Diagnostic> {
+pub(crate) fn absent_value_warning(code: Code, at: &str, source: &ValueSource, effect: &str) -> Option<Diagnostic> {
     let ValueSource::PathName(name) = source else { return None };
     let message = format!("the resource path has no parameter {name}, so {effect}");
-    Some(Diagnostic::warning("invalid-mapping", at, message).hint("use a parameter that appears in the resource path"))
+    Some(Diagnostic::warning(code, at, message).hint("use a parameter that appears in the resource path"))
 }
 
 impl ValueSource {

@@ -2,10 +2,7 @@
 //!
 //! A colon normally ends a name, as in `$context.authorizer.claims.sub:read`. After one of Cognito's namespaces it does not.
 
-use sluice_model::Diagnostic;
-
-/// The diagnostic code for an unbraced variable followed by a colon, where the end of the name is unclear.
-pub(crate) const AMBIGUOUS_VARIABLE: &str = "ambiguous-variable";
+use sluice_model::{Diagnostic, codes};
 
 const NAMESPACES: [&str; 3] = [".custom:", ".cognito:", ".dev:custom:"];
 /// The prefixes of variables whose user-defined names may contain a colon.
@@ -33,7 +30,7 @@ pub(crate) fn ambiguous_variable(at: &str, text: &str) -> Option<Diagnostic> {
     })?;
     let message = format!("the variable ${name} ends at the colon, but its name may continue");
     let hint = format!("put the whole name in braces: ${{{name}:NAME}} or ${{{name}}}:TEXT");
-    Some(Diagnostic::warning(AMBIGUOUS_VARIABLE, at, message).hint(hint))
+    Some(Diagnostic::warning(codes::AMBIGUOUS_VARIABLE, at, message).hint(hint))
 }
 
 /// Returns the length of the parameter mapping variable name at the start of `text`. A colon ends the name.

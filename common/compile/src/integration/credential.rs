@@ -14,7 +14,7 @@ use std::{
 
 use http::HeaderName;
 use prost::Message as _;
-use sluice_model::{CredentialKey, Diagnostic, function::role_name, network::NetworkPolicy};
+use sluice_model::{CredentialKey, Diagnostic, codes, function::role_name, network::NetworkPolicy};
 use sluice_proto::{
     model::{Account, Credential, Function},
     raft::Table,
@@ -262,7 +262,7 @@ impl Credentials {
                      key themselves; an admin can also cover all roles with `sluice account set --default-credential NAME`"
             );
             Diagnostic::error(
-                "credential-missing",
+                codes::CREDENTIAL_MISSING,
                 at,
                 format!("the credential {name:?} (AWS access keys stored in Sluice) does not exist"),
             )

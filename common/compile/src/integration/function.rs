@@ -21,7 +21,7 @@ use std::{
 use percent_encoding::{AsciiSet, NON_ALPHANUMERIC, utf8_percent_encode};
 use prost::Message as _;
 use sluice_model::{
-    AwsAccount, CredentialKey, Diagnostic, Diagnostics,
+    AwsAccount, CredentialKey, Diagnostic, Diagnostics, codes,
     function::{LATEST, has_sealed_variables, timeout_seconds},
 };
 use sluice_proto::{
@@ -219,7 +219,7 @@ impl Functions {
                      supply its code; another owner's function needs `sluice team share`, and for a team's API also a policy"
             );
             Diagnostic::error(
-                "function-missing",
+                codes::FUNCTION_MISSING,
                 "uri",
                 format!("the Lambda function {name:?} is not registered in Sluice"),
             )
@@ -253,7 +253,7 @@ impl Invocation {
             ),
         };
         let message = format!("the Lambda version or alias {qualifier:?} is ignored: {reason}");
-        Some(Diagnostic::warning("qualifier-ignored", at(), message).hint(hint))
+        Some(Diagnostic::warning(codes::QUALIFIER_IGNORED, at(), message).hint(hint))
     }
 }
 
@@ -292,7 +292,7 @@ impl StagedFunction {
             );
         }
         if integration.credentials.is_some() {
-            problems.push(Diagnostic::warning("credentials-unused", "credentials", CREDENTIALS_UNUSED));
+            problems.push(Diagnostic::warning(codes::CREDENTIALS_UNUSED, "credentials", CREDENTIALS_UNUSED));
         }
         let mut plain = Integration { credentials: None, ..integration.clone() };
         if integration.r#type == "AWS_PROXY" {
@@ -303,7 +303,7 @@ impl StagedFunction {
                     let at = format!("requestParameters[{place:?}]");
                     let message = "this parameter mapping is ignored: an AWS_PROXY integration passes the request to \
                                    the function unchanged";
-                    problems.push(Diagnostic::warning("mapping-unused", at, message));
+                    problems.push(Diagnostic::warning(codes::MAPPING_UNUSED, at, message));
                 }
             }
         }
@@ -376,7 +376,7 @@ impl StagedFunction {
             let selected = qualifier.unwrap_or(LATEST);
             let (local, weighted) = versions.select(selected).ok_or_else(|| {
                 let message = format!("the function {name:?} has no version or alias {selected:?}");
-                Diagnostic::error("function-missing", "uri", message).hint("create it, or correct the URI")
+                Diagnostic::error(codes::FUNCTION_MISSING, "uri", message).hint("create it, or correct the URI")
             })?;
             // The function's own timeout starts when a process receives the event.
             let (ends_with, local, qualifier) = (Deadline::Integration, Some(local), qualifier.map(Arc::from));

@@ -5,7 +5,7 @@
 use std::{collections::BTreeMap, sync::Arc, time::Duration};
 
 use http::{HeaderName, HeaderValue, Method};
-use sluice_model::{Diagnostic, Diagnostics, check::integration::STREAM_TIMEOUT_MS_MAX, limits};
+use sluice_model::{Diagnostic, Diagnostics, check::integration::STREAM_TIMEOUT_MS_MAX, codes, limits};
 use sluice_proto::model::Integration;
 
 use crate::{
@@ -115,7 +115,7 @@ pub(crate) fn compile(
     let link = connection_id(integration, problems);
     if link.is_none() && integration.integration_target.is_some() {
         let message = "integrationTarget is ignored without a VPC link: requests go to the URI";
-        problems.push(Diagnostic::warning("field-ignored", "integrationTarget", message));
+        problems.push(Diagnostic::warning(codes::FIELD_IGNORED, "integrationTarget", message));
     }
     let staged = || {
         let (uri, link) = (uri.into(), link.map(Into::into));
@@ -228,7 +228,7 @@ impl ProxyForm {
         let value = ValueSource::parse_request_mapping(source, &self.variables)
             .or_else(SourceError::into_absent_value)
             .map_err(|error| source_diagnostic(&at, source, error))?;
-        warnings.extend(absent_value_warning(&at, &value, "this mapping sets nothing"));
+        warnings.extend(absent_value_warning(codes::INVALID_MAPPING, &at, &value, "this mapping sets nothing"));
         let target = place.strip_prefix("integration.request.").and_then(|target| target.split_once('.'));
         match target {
             Some(("path", name)) => {

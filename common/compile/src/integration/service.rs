@@ -13,6 +13,7 @@ use http::HeaderName;
 use sluice_model::{
     Diagnostic, Diagnostics,
     check::expression::{Place, target},
+    codes,
 };
 use sluice_proto::model::Integration;
 
@@ -71,7 +72,7 @@ impl StagedService {
                 let at = format!("requestParameters[{place:?}]");
                 let message =
                     "this header mapping is ignored, because Sluice sets the header when it signs the request to AWS";
-                problems.push(Diagnostic::warning("mapping-unused", at, message));
+                problems.push(Diagnostic::warning(codes::MAPPING_UNUSED, at, message));
             }
         }
         let plain = Integration { credentials: None, ..integration.clone() };

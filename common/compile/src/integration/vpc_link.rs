@@ -12,7 +12,7 @@ use std::{collections::BTreeMap, sync::Arc};
 
 use prost::Message as _;
 use sluice_model::{
-    AwsAccount, Diagnostic, Diagnostics,
+    AwsAccount, Diagnostic, Diagnostics, codes,
     target::{
         Target,
         cloud_map::{CloudMapService, is_service},
@@ -31,7 +31,6 @@ use crate::{
     team::ReferenceScope,
 };
 
-const UNMAPPED: &str = "vpc-link-unmapped";
 const AT: &str = "connectionId";
 
 /// A pool of backends: the targets of a VPC link, or one Cloud Map service that an integration reaches through the link.
@@ -138,7 +137,7 @@ impl VpcLinks {
         let (id, target_arn) = (&destination.link_id, destination.target_arn.as_deref());
         let link = self.visible(id).ok_or_else(|| {
             let hint = "create it with this ID: `sluice vpc-link create NAME --id ID --target HOST:PORT`";
-            Diagnostic::error("vpc-link-missing", AT, format!("the VPC link {id:?} does not exist")).hint(hint)
+            Diagnostic::error(codes::VPC_LINK_MISSING, AT, format!("the VPC link {id:?} does not exist")).hint(hint)
         })?;
         if let Some(arn) = target_arn.filter(|arn| is_service(arn)) {
             let service = CloudMapService::parse(arn)
@@ -161,7 +160,7 @@ impl VpcLinks {
                 "the VPC link {id:?} has no backends; add them with `sluice vpc-link set {id} --target HOST:PORT`"
             ),
         };
-        Err(Diagnostic::error(UNMAPPED, AT, message))
+        Err(Diagnostic::error(codes::VPC_LINK_UNMAPPED, AT, message))
     }
 
     /// Returns a warning if no VPC link replaces the load balancer that the integration names. Requests then go to the backends of the
@@ -172,7 +171,8 @@ impl VpcLinks {
         let id = &destination.link_id;
         let message = format!("{arn} is not mapped, so its requests go to the backends of the VPC link {id:?}");
         Some(
-            Diagnostic::warning(UNMAPPED, AT, message).hint(format!("to use other backends, run {}", map_command(arn))),
+            Diagnostic::warning(codes::VPC_LINK_UNMAPPED, AT, message)
+                .hint(format!("to use other backends, run {}", map_command(arn))),
         )
     }
 
@@ -192,7 +192,7 @@ impl Link {
             "the VPC link {id:?} needs the credential {name:?} to call Cloud Map; create it with `sluice credential \
              create {name}`, or choose another with `sluice vpc-link set {id} --cloud-map-credential NAME`"
         );
-        Err(Diagnostic::error("credential-missing", AT, message))
+        Err(Diagnostic::error(codes::CREDENTIAL_MISSING, AT, message))
     }
 }
 

@@ -1,6 +1,6 @@
 //! Names tools, and selects the methods that a stage offers as tools.
 
-use sluice_model::{Diagnostic, Diagnostics};
+use sluice_model::{Diagnostic, Diagnostics, codes};
 use sluice_proto::model::Stage;
 
 use crate::{
@@ -150,7 +150,7 @@ pub(crate) fn check(stage: &Stage, api: &CompiledApi, problems: &mut Diagnostics
     for entry in included.chain(excluded.map(|exclusion| exclusion.entry)) {
         let message = format!("{entry:?} matches no method of the deployment that can be an MCP tool");
         let hint = "write the operation ID or the resource path as the API defines it; AWS_IAM methods cannot be tools";
-        problems.push(Diagnostic::warning("mcp-no-method", "mcp.methods", message).hint(hint));
+        problems.push(Diagnostic::warning(codes::MCP_NO_METHOD, "mcp.methods", message).hint(hint));
     }
     let details = ImportedDetails::from_api(api);
     for method in methods() {
@@ -161,7 +161,7 @@ pub(crate) fn check(stage: &Stage, api: &CompiledApi, problems: &mut Diagnostics
             let message =
                 format!("the method requires a cookie ({cookies}), which an MCP tool cannot take as an argument");
             let hint = "configure the Cookie header in each MCP client, or exclude the method in mcp/methods";
-            problems.push(Diagnostic::warning("mcp-cookie", method_path(method), message).hint(hint));
+            problems.push(Diagnostic::warning(codes::MCP_COOKIE, method_path(method), message).hint(hint));
         }
     }
 }

@@ -8,7 +8,7 @@ use std::{collections::BTreeMap, sync::Arc};
 use ahash::AHashMap;
 use percent_encoding::percent_decode_str;
 use serde_json::Value;
-use sluice_model::{Diagnostic, Diagnostics, Severity, limits};
+use sluice_model::{Diagnostic, Diagnostics, Severity, codes, limits};
 
 use super::{
     documents::{Document, model_of},
@@ -104,7 +104,7 @@ impl<'d> Builder<'d> {
         let message =
             "the schema's $ref leads back to the same schema for the same value, so validation would never end";
         let problem =
-            Diagnostic::error("schema-loop", "", message).hint("move the recursive reference into a property");
+            Diagnostic::error(codes::SCHEMA_LOOP, "", message).hint("move the recursive reference into a property");
         if let Some(cycle) = cycle(&nodes, self.schemas.len()) {
             let has_later_keyword =
                 |id: &usize| LATER_KEYWORDS.iter().any(|keyword| self.schemas[*id].value.get(keyword).is_some());
@@ -206,7 +206,7 @@ impl<'d> Builder<'d> {
                 );
                 let hint = "Sluice enforces the pattern with the syntax of Rust's regex library; rewrite it in \
                             JavaScript syntax";
-                self.problem(id, Diagnostic::warning("pattern-nonstandard", at, message).hint(hint));
+                self.problem(id, Diagnostic::warning(codes::PATTERN_NONSTANDARD, at, message).hint(hint));
             }
             Err(reason) => {
                 let message = format!("the pattern {text:?} cannot be used: {reason}");
@@ -257,7 +257,7 @@ impl<'d> Builder<'d> {
 }
 
 fn looping_reference() -> Diagnostic {
-    Diagnostic::error("schema-loop", "", "the $ref is circular, or its chain of references is too long")
+    Diagnostic::error(codes::SCHEMA_LOOP, "", "the $ref is circular, or its chain of references is too long")
 }
 
 fn foreign_reference(reference: &str) -> Diagnostic {

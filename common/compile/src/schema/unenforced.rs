@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 
 use serde_json::{Map, Value};
-use sluice_model::{Diagnostic, Diagnostics, check::model::is_annotation, nearest::did_you_mean};
+use sluice_model::{Diagnostic, Diagnostics, check::model::is_annotation, codes, nearest::did_you_mean};
 
 use super::{
     format::Named,
@@ -11,8 +11,6 @@ use super::{
     later_keywords::LATER_KEYWORDS,
 };
 
-/// The diagnostic code for a schema constraint that is not enforced.
-const NOT_ENFORCED: &str = "schema-not-enforced";
 /// The maximum number of schema locations that one warning lists.
 const PLACES_MAX: usize = 10;
 /// Formats that tell code generators how to store or show a value.
@@ -56,14 +54,21 @@ impl Warnings {
 
 /// Downgrades a schema error to a "not enforced" warning, so that existing deployments still compile.
 pub(super) fn from_error(error: Diagnostic) -> Diagnostic {
-    Diagnostic::warning(NOT_ENFORCED, error.at, format!("not enforced: {}", error.message)).hint(error.hint)
+    Diagnostic::warning(codes::SCHEMA_NOT_ENFORCED, error.at, format!("not enforced: {}", error.message))
+        .hint(error.hint)
 }
 
 /// Returns warnings about the unenforced keywords of a schema that has no `$ref`. Paths are relative to the schema.
 pub(super) fn in_schema(fields: &Map<String, Value>) -> impl Iterator<Item = Diagnostic> {
     fields.iter().filter_map(move |(keyword, value)| {
         let (message, hint) = problem(fields, keyword, value)?;
-        Some(Diagnostic::warning(NOT_ENFORCED, keyword.as_str(), message).hint(hint))
+        let is_checked_on_aws = keyword == "format" && matches!(value.as_str(), Some("hostname" | "regex" | "uri"));
+        let is_lost = is_checked_on_aws && !fields.contains_key("pattern");
+        // Warnings are merged by message, so the two cases need different ones.
+        let (code, suffix) =
+            if is_lost { (codes::FORMAT_NOT_ENFORCED, ", unlike on AWS") } else { (codes::SCHEMA_NOT_ENFORCED, "") };
+        let message = message + suffix;
+        Some(Diagnostic::warning(code, keyword.as_str(), message).hint(hint))
     })
 }
 
@@ -74,8 +79,12 @@ pub(super) fn beside_reference(schema: &Value, target: &Value) -> Vec<Diagnostic
         *keyword != "$ref" && !is_annotation(keyword) && target.get(keyword.as_str()) != Some(*value)
     });
     let warning = |(keyword, _): (&String, &Value)| {
-        Diagnostic::warning(NOT_ENFORCED, keyword.as_str(), format!("`{keyword}` next to `$ref` is not enforced"))
-            .hint("write `allOf: [{$ref: ...}]` to combine a reference with other keywords")
+        Diagnostic::warning(
+            codes::SCHEMA_NOT_ENFORCED,
+            keyword.as_str(),
+            format!("`{keyword}` next to `$ref` is not enforced"),
+        )
+        .hint("write `allOf: [{$ref: ...}]` to combine a reference with other keywords")
     };
     ignored.map(warning).collect()
 }

@@ -7,7 +7,7 @@ mod columns;
 mod position;
 
 use http::{HeaderName, header};
-use sluice_model::Diagnostics;
+use sluice_model::{Diagnostic, Diagnostics, codes};
 use sluice_proto::model::Stage;
 
 use self::{
@@ -169,7 +169,7 @@ pub(crate) fn check_access_log(stage: &Stage, problems: &mut Diagnostics) {
     }
     AccessLogFormat::read(format, |name| {
         let message = format!("`$context.{name}` is not an access log variable; it is logged as `-`");
-        problems.warning("unknown-variable", "accessLogSettings.format", message);
+        problems.push(Diagnostic::warning(codes::UNKNOWN_VARIABLE, "accessLogSettings.format", message));
     });
 }
 

@@ -4,7 +4,7 @@
 
 use std::{cell::LazyCell, sync::Arc};
 
-use sluice_model::Diagnostic;
+use sluice_model::{Diagnostic, codes};
 use sluice_proto::model::Stage;
 
 use crate::{
@@ -97,7 +97,7 @@ impl CompiledApi {
                 method: Arc::clone(method),
                 missing,
                 omits_caller: inputs.iter().any(|input| input.is_caller),
-                warning: Diagnostic::warning("cache-key", at, message(&inputs, free_form)).hint(hint),
+                warning: Diagnostic::warning(codes::CACHE_KEY, at, message(&inputs, free_form)).hint(hint),
             })
         });
         incomplete.collect()

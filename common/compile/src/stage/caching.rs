@@ -7,7 +7,7 @@
 
 use std::{collections::BTreeMap, time::Duration};
 
-use sluice_model::{Diagnostic, Diagnostics, limits};
+use sluice_model::{Diagnostic, Diagnostics, codes, limits};
 use sluice_proto::model::{MethodSetting, Stage};
 
 use crate::{
@@ -136,7 +136,7 @@ impl<'a> StageCaching<'a> {
             format!("enable it for all GET methods: `{set} '*/*/caching/enabled=true'`")
         };
         let message = "the stage's cache is enabled, but no method has caching enabled";
-        Some(Diagnostic::warning("cache-unused", "cacheClusterEnabled", message).hint(hint))
+        Some(Diagnostic::warning(codes::CACHE_UNUSED, "cacheClusterEnabled", message).hint(hint))
     }
 
     /// Reports a cache setting that cannot apply to `method`, or its invalid cache key.
@@ -147,7 +147,7 @@ impl<'a> StageCaching<'a> {
         if !method.transfer.is_default() {
             let message = "responses are not cached, because the integration uses response streaming, WebSocket \
                            pass-through or HTTP/2";
-            problems.push(Diagnostic::warning("cache-unused", method_path(method), message));
+            problems.push(Diagnostic::warning(codes::CACHE_UNUSED, method_path(method), message));
         } else if let Err(problem) = &method.cache_key {
             let at = integration_path(method, problem.at.trim_start_matches("methodIntegration."));
             problems.push(Diagnostic { at, ..(**problem).clone() });

@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 
 use sluice_limit::Limit;
-use sluice_model::{Diagnostic, Diagnostics};
+use sluice_model::{Diagnostic, Diagnostics, codes};
 use sluice_proto::model::{MethodSetting, Stage};
 
 use crate::{
@@ -101,12 +101,12 @@ pub(crate) fn check_stage(stage: &Stage, problems: &mut Diagnostics) {
         let at = format!("{field}[{place:?}]");
         if setting.caching_enabled == Some(true) && stage.cache_cluster_enabled != Some(true) {
             let message = "this setting has no effect because the stage's cache is disabled";
-            let warning = Diagnostic::warning("cache-disabled", format!("{at}.cachingEnabled"), message);
+            let warning = Diagnostic::warning(codes::CACHE_DISABLED, format!("{at}.cachingEnabled"), message);
             problems.push(warning.hint("also set cacheClusterEnabled to true"));
         }
         if setting.cache_stale_if_error_seconds() > 0 && stage.cache_cluster_enabled != Some(true) {
             let message = "this setting has no effect because the stage's cache is disabled";
-            let warning = Diagnostic::warning("cache-disabled", format!("{at}.cacheStaleIfErrorSeconds"), message);
+            let warning = Diagnostic::warning(codes::CACHE_DISABLED, format!("{at}.cacheStaleIfErrorSeconds"), message);
             problems.push(warning.hint("also set cacheClusterEnabled to true, and enable caching for the method"));
         }
         if field == "methodSettings" && place != EVERY && parse_method_key(place).is_none() {

@@ -3,7 +3,7 @@
 use std::collections::BTreeSet;
 
 use sluice_model::{
-    Diagnostic,
+    Diagnostic, codes,
     protocol::{DISCONNECT, Protocol},
 };
 use sluice_proto::model::{BackendProtection, MethodSetting, Stage};
@@ -58,7 +58,7 @@ pub(super) fn warnings(stage: &Stage, protocol: Protocol) -> Vec<Diagnostic> {
         let path = method.as_ref().map(|(path, _)| path.as_str());
         let mut warn = |field: &str, reason: &str, hint: &str| {
             let (at, message) = (format!("{map}[{key:?}].{field}"), format!("this setting has no effect {reason}"));
-            warnings.push(Diagnostic::warning("protection-unused", at, message).hint(hint));
+            warnings.push(Diagnostic::warning(codes::PROTECTION_UNUSED, at, message).hint(hint));
         };
         if protocol == Protocol::WebSocket && key == DISCONNECT {
             if *protection != BackendProtection::default() {

@@ -10,7 +10,9 @@ use super::{
     integration::http_uri,
 };
 use crate::{
-    Diagnostics, limits,
+    Diagnostics,
+    diagnostic::redaction::redact_url,
+    limits,
     protocol::Protocol,
     selection_pattern::{MESSAGE_STEPS_MAX, SelectionPattern},
 };
@@ -152,7 +154,8 @@ fn jwt_issuer(issuer: &JwtIssuer) -> Diagnostics {
     let mut checker = Checker::default();
     let url = &issuer.issuer;
     if !url.starts_with("https://") || url.contains(['?', '{']) || http_uri(url).has_errors() {
-        let message = format!("expected an https URL without user name, query or fragment, found {url:?}");
+        let message =
+            format!("expected an https URL without user name, query or fragment, found {:?}", redact_url(url));
         checker.error("invalid-uri", "issuer", message);
     }
     if issuer.audiences.is_empty() || issuer.audiences.iter().any(String::is_empty) {

@@ -6,7 +6,7 @@ use sluice_proto::model::{ApiMapping, DomainName, HeaderCondition, RoutingRule};
 
 use super::{checker::Checker, text::is_token};
 use crate::{
-    Diagnostics,
+    Diagnostics, codes,
     domain::{RoutingMode, TLS_POLICIES, is_domain_name, tls_policy},
     ids::{StageName, is_id},
     limits,
@@ -75,7 +75,7 @@ pub fn check(domain: &DomainName) -> Diagnostics {
         if is_unused {
             let message = format!("these have no effect because the routing mode is {}", mode.as_str());
             let hint = "set routingMode to ROUTING_RULE_THEN_API_MAPPING";
-            found.push(crate::Diagnostic::warning("routing-mode", at, message).hint(hint));
+            found.push(crate::Diagnostic::warning(codes::ROUTING_MODE, at, message).hint(hint));
         }
     }
     found

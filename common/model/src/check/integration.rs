@@ -12,7 +12,8 @@ use super::{
 };
 use crate::{
     Diagnostics,
-    credential::is_credential,
+    credential::is_credential_name,
+    diagnostic::redaction::{redact_url, user_information_len},
     limits,
     selection_pattern::{MESSAGE_STEPS_MAX, SelectionPattern},
 };
@@ -161,16 +162,25 @@ pub fn http_uri(uri: &str) -> Diagnostics {
     checker.text("", uri, limits::URI_CHARS_MAX);
     let rest = uri.strip_prefix("http://").or_else(|| uri.strip_prefix("https://"));
     let Some(rest) = rest else {
-        let shown: String = uri.chars().take(64).collect();
+        // The path of a webhook is often its secret.
+        let redacted = redact_url(uri);
+        let host_start = redacted.find("//").map_or(0, |at| at + 2);
+        let origin = &redacted[..host_start + authority_len(&redacted[host_start..])];
+        let shown: String = if origin.is_empty() { redacted.as_str() } else { origin }.chars().take(64).collect();
         let message = format!("expected a URL that begins with http:// or https://, found {shown:?}");
         checker.error("invalid-uri", "", message);
         return checker.finish();
     };
     let authority_end = authority_len(rest);
-    if authority_end == 0 || rest[..authority_end].contains('@') {
+    let problem = authority(&rest[..authority_end]);
+    // A password with a slash looks like an invalid port.
+    let has_user = rest[..authority_end].contains('@') || (problem.is_some() && user_information_len(rest).is_some());
+    if authority_end == 0 || has_user {
+        // Further messages could quote a part of the password.
         checker.error("invalid-uri", "", "the URL must have a host and no user name");
+        return checker.finish();
     }
-    if let Some(problem) = authority(&rest[..authority_end]) {
+    if let Some(problem) = problem {
         checker.error("invalid-uri", "", problem);
     }
     if uri.chars().any(|letter| letter.is_control() || letter.is_whitespace() || "<>\"\\^`|".contains(letter)) {
@@ -258,7 +268,7 @@ fn request_parameters(integration: &Integration, checker: &mut Checker) {
             let expected = "method.request.{path|querystring|header}.NAME, method.request.body, stageVariables.NAME, \
                             context.NAME or 'text'";
             // The value may be a credential that only lacks its quotes.
-            let found = if is_credential(name) {
+            let found = if is_credential_name(name) {
                 "an invalid expression (hidden because it may be a credential)".to_owned()
             } else {
                 format!("{value:?}")

@@ -5,7 +5,7 @@ mod v2;
 use sluice_proto::model::{DocumentationVersion, RestApi};
 
 use super::checker::{Checker, at_key};
-use crate::{Diagnostics, limits};
+use crate::{Diagnostic, Diagnostics, codes, limits};
 
 /// The values of `securityPolicy`.
 pub const SECURITY_POLICIES: [&str; 14] = [
@@ -77,7 +77,7 @@ fn binary_media_types(api: &RestApi, checker: &mut Checker) {
             found.error("invalid-media-type", at, message);
         } else if !media_type.contains('/') {
             // AWS stores any text.
-            found.warning("invalid-media-type", at, format!("{message}; it matches no request"));
+            found.push(Diagnostic::warning(codes::INVALID_MEDIA_TYPE, at, format!("{message}; it matches no request")));
         }
     }
     checker.absorb("", found);

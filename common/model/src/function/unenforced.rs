@@ -2,7 +2,7 @@
 
 use sluice_proto::model::{Function, LambdaSettings, VpcConfig};
 
-use crate::{Diagnostic, destination::unsupported_reason};
+use crate::{Diagnostic, codes, destination::unsupported_reason};
 
 /// AWS's default size of `/tmp`, in MiB.
 pub const EPHEMERAL_STORAGE_DEFAULT: i32 = 512;
@@ -17,7 +17,7 @@ pub fn vpc_configs(function: &Function) -> impl Iterator<Item = &VpcConfig> {
 pub fn vpc_undeclared() -> Diagnostic {
     let message = "VpcConfig needs an admin's declaration that the data nodes' network stands for the VPC";
     let hint = "ask an admin to run `sluice account set --data-nodes-in-vpc true`, or remove the setting";
-    Diagnostic::error("function-vpc-undeclared", "lambdaSettings.vpcConfig", message).hint(hint)
+    Diagnostic::error(codes::FUNCTION_VPC_UNDECLARED, "lambdaSettings.vpcConfig", message).hint(hint)
 }
 
 /// Returns the warning for a dead-letter target that is no standard queue or topic. Releases up to 0.4.0 stored any text.
@@ -25,7 +25,7 @@ pub fn dead_letter_warning(settings: &LambdaSettings) -> Option<Diagnostic> {
     let arn = settings.dead_letter_target_arn.as_deref().filter(|arn| !arn.is_empty())?;
     let message = unsupported_reason(arn)?;
     let warning =
-        Diagnostic::warning("function-dead-letter-unsupported", "lambdaSettings.deadLetterTargetArn", message);
+        Diagnostic::warning(codes::FUNCTION_DEAD_LETTER_UNSUPPORTED, "lambdaSettings.deadLetterTargetArn", message);
     Some(warning.hint("change or remove DeadLetterConfig"))
 }
 
@@ -51,6 +51,6 @@ pub fn warnings(settings: &LambdaSettings) -> impl Iterator<Item = Diagnostic> +
         ),
     ];
     all.into_iter().filter(|(is_set, ..)| *is_set).map(|(_, field, message)| {
-        Diagnostic::warning("function-setting-unenforced", format!("lambdaSettings.{field}"), message)
+        Diagnostic::warning(codes::FUNCTION_SETTING_UNENFORCED, format!("lambdaSettings.{field}"), message)
     })
 }

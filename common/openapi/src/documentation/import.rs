@@ -1,7 +1,7 @@
 //! Derives the documentation that an import stores. Texts become parts, which can be edited, unless they are too large.
 
 use serde_json::{Map, Value, json};
-use sluice_model::{Diagnostics, limits::DOCUMENTATION_BYTES_MAX, protocol::Protocol};
+use sluice_model::{Diagnostic, Diagnostics, codes, limits::DOCUMENTATION_BYTES_MAX, protocol::Protocol};
 use sluice_proto::model::RestApi;
 
 use super::{
@@ -31,7 +31,12 @@ pub(crate) fn store(document: &Document<'_>, base_path: BasePath, api: &mut Rest
     let base = if base_path == BasePath::Ignore { PathTemplate::default() } else { base_path.read(&root) };
     if let Some(omitted) = derive(root.value, &base, api) {
         let message = format!("the documentation is too large, so portals and SDKs omit {omitted}");
-        document.problems.warn("documentation-reduced", "paths".to_owned(), message, "split the API into several APIs");
+        document.problems.warn(
+            codes::DOCUMENTATION_REDUCED,
+            "paths".to_owned(),
+            message,
+            "split the API into several APIs",
+        );
     }
 }
 
@@ -49,7 +54,7 @@ impl Documentation {
             if imported.documentation().len() > DOCUMENTATION_BYTES_MAX {
                 imported.documentation.clone_from(&existing.documentation);
                 let message = "the merged documentation is too large, so the file's documentation is not imported";
-                warnings.warning("documentation-reduced", "paths", message);
+                warnings.push(Diagnostic::warning(codes::DOCUMENTATION_REDUCED, "paths", message));
             }
         }
         warnings

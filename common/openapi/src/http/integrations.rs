@@ -3,7 +3,7 @@
 use std::collections::HashMap;
 
 use serde_json::Value;
-use sluice_model::{Diagnostics, check, ids::is_integration_id};
+use sluice_model::{Diagnostics, check, codes, ids::is_integration_id};
 use sluice_proto::model::{ParameterMappings, RouteIntegration, TlsConfig};
 
 use crate::{LEVEL, aggregation, fields, integration, node::Node};
@@ -72,7 +72,7 @@ fn read(node: &Node<'_>) -> Option<RouteIntegration> {
         let message = format!(
             "an HTTP API supports only http_proxy, aws_proxy and aggregate, found {kind}; the integration is skipped"
         );
-        node.warn("integration-unsupported", message, "change the type, or import a REST API");
+        node.warn(codes::INTEGRATION_UNSUPPORTED, message, "change the type, or import a REST API");
         return None;
     }
     fields::HTTP_INTEGRATION.check(node);

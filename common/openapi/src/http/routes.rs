@@ -3,7 +3,7 @@
 use std::collections::HashMap;
 
 use sluice_model::{
-    check,
+    check, codes,
     protocol::{DEFAULT, HttpRouteKey, TARGET_PREFIX},
 };
 use sluice_proto::model::{Route, RouteIntegration};
@@ -116,5 +116,5 @@ fn warn_of_missing_integrations(root: &Node<'_>, routes: &[Route]) {
     };
     let message = format!("no integration is defined for the route {}{others}", first.route_key);
     let hint = "add x-amazon-apigateway-integration, or import with --backend URL";
-    root.document.problems.warn("integration-missing", "paths".to_owned(), message, hint);
+    root.document.problems.warn(codes::INTEGRATION_MISSING, "paths".to_owned(), message, hint);
 }

@@ -1,6 +1,6 @@
 //! The settings of an HTTP API as a whole.
 
-use sluice_model::protocol::Protocol;
+use sluice_model::{codes, protocol::Protocol};
 use sluice_proto::model::{CorsConfiguration, EndpointConfiguration, RestApi};
 
 use crate::{
@@ -52,7 +52,7 @@ pub(super) fn read(root: &Node<'_>, name: Option<&str>) -> RestApi {
 }
 
 pub(super) fn warn_rest_only(node: &Node<'_>) {
-    node.warn("extension-ignored", "an HTTP API ignores this extension", "remove it, or import a REST API");
+    node.warn(codes::EXTENSION_IGNORED, "an HTTP API ignores this extension", "remove it, or import a REST API");
 }
 
 fn cors(node: &Node<'_>) -> CorsConfiguration {

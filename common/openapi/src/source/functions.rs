@@ -3,7 +3,7 @@
 //! Source: API Gateway's "AWS variables for OpenAPI import".
 
 use serde_json::Value;
-use sluice_model::Diagnostic;
+use sluice_model::{Diagnostic, codes};
 
 use super::{
     context::{Area, Context, Role},
@@ -76,7 +76,17 @@ impl Resolver<'_> {
             let kind = if name.starts_with('!') { "YAML tag" } else { "CloudFormation function" };
             let hint = "replace it with its result; only Ref, Fn::Sub, Fn::GetAtt and Fn::Join are supported, with \
                         values from --parameter";
-            let message = format!("the {kind} `{}` is not supported", excerpt(name));
+            // YAML reads an unquoted password that starts with `!` as a tag. Real tags are words.
+            let is_word = name
+                .trim_start_matches('!')
+                .trim_end_matches("64")
+                .chars()
+                .all(|one| one.is_ascii_alphabetic() || ":_-".contains(one));
+            let message = if is_word || !name.starts_with('!') {
+                format!("the {kind} `{}` is not supported", excerpt(name))
+            } else {
+                "this YAML tag is not supported; a value that starts with `!` needs quotes".to_owned()
+            };
             return Some(self.fail(Diagnostic::error("intrinsic-unsupported", "", message).hint(hint)));
         };
         if siblings > 0 {
@@ -125,7 +135,7 @@ impl Resolver<'_> {
         if template.rsplit_once("${").is_some_and(|(_, rest)| !rest.contains('}') && !rest.starts_with('!')) {
             let message = format!("a `${{` in `{function}` is not closed and is left as written");
             let hint = "add the closing `}`, or write `${!` for a literal `${`";
-            self.report(Diagnostic::warning("variable-unresolved", "", message).hint(hint));
+            self.report(Diagnostic::warning(codes::VARIABLE_UNRESOLVED, "", message).hint(hint));
         }
     }
 
@@ -144,7 +154,7 @@ impl Resolver<'_> {
                     let name = excerpt(&name);
                     let message = format!("`${{{name}}}` has no value and is left as written");
                     let hint = format!("pass --parameter {name}=VALUE");
-                    self.report(Diagnostic::warning("variable-unresolved", "", message).hint(hint));
+                    self.report(Diagnostic::warning(codes::VARIABLE_UNRESOLVED, "", message).hint(hint));
                 }
                 Some((value?, rest))
             });

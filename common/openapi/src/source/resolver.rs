@@ -8,7 +8,7 @@ use std::{
 };
 
 use serde_json::{Map, Value};
-use sluice_model::{Diagnostic, Diagnostics, limits::IMPORT_BYTES_MAX, nearest::nearest};
+use sluice_model::{Diagnostic, Diagnostics, codes, limits::IMPORT_BYTES_MAX, nearest::nearest};
 
 use super::{
     Parameters, Spellings,
@@ -96,7 +96,7 @@ impl<'p> Resolver<'p> {
         for name in unused {
             let message = format!("the parameter `{}` was passed but is not used in the file", excerpt(name));
             let hint = "check the spelling; `${NAME}` is replaced only inside Fn::Sub";
-            diagnostics.push(Diagnostic::warning("parameter-unused", "--parameter", message).hint(hint));
+            diagnostics.push(Diagnostic::warning(codes::PARAMETER_UNUSED, "--parameter", message).hint(hint));
         }
         diagnostics
     }

@@ -1,7 +1,7 @@
 //! Finds `Deny` statements that have no effect because the management API never checks their `apigateway:` actions.
 
 use serde_json::Value;
-use sluice_model::{Diagnostic, Diagnostics};
+use sluice_model::{Diagnostic, Diagnostics, codes};
 
 use super::statements;
 use crate::{pattern::Pattern, read::texts};
@@ -37,7 +37,8 @@ pub fn unchecked_denials(document: &Value) -> Diagnostics {
     for (index, statement) in statements(document).iter().enumerate().filter(|(_, one)| one["Effect"] == "Deny") {
         for action in texts(&statement["Action"]).into_iter().flatten().filter(is_unchecked) {
             let message = format!("Sluice never checks the action {action}, so denying it has no effect");
-            let warning = Diagnostic::warning("policy-action-unchecked", format!("Statement[{index}].Action"), message);
+            let warning =
+                Diagnostic::warning(codes::POLICY_ACTION_UNCHECKED, format!("Statement[{index}].Action"), message);
             problems.push(warning.hint(format!("use one of these apigateway actions: {}", CHECKED_ACTIONS.join(", "))));
         }
     }

@@ -39,6 +39,28 @@ pub(super) fn format(renderer: &mut Renderer<'_, '_, '_>, pattern: &str, values:
     Ok(out + rest)
 }
 
+/// Checks that formatting can succeed with `pattern` and `count` values.
+pub(super) fn check(pattern: &str, count: usize) -> Result<(), String> {
+    let mut rest = pattern;
+    let mut unindexed = 0;
+    while let Some((_, after)) = rest.split_once('%') {
+        let (specifier, after) =
+            Specifier::parse(after).ok_or("a format specifier is invalid, or has an unsupported flag")?;
+        rest = after;
+        let conversion = specifier.conversion;
+        if matches!(conversion, '%' | 'n') {
+            continue;
+        } else if !"sSbBcCdxXof".contains(conversion) {
+            return Err(format!("`%{conversion}` is not supported"));
+        }
+        unindexed += usize::from(specifier.index.is_none());
+        if !(1..=count).contains(&specifier.index.unwrap_or(unindexed)) {
+            return Err(format!("`%{conversion}` has no argument"));
+        }
+    }
+    Ok(())
+}
+
 impl<'a> Specifier<'a> {
     /// Parses the format specifier that follows a `%`. Returns it with the remaining text.
     fn parse(text: &'a str) -> Option<(Self, &'a str)> {

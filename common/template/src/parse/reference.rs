@@ -131,8 +131,14 @@ impl Parser<'_> {
             }
         }
         self.take(Kind::ArgumentsClose)?;
-        let prepared = CompiledArgument::new(self.image(name), arguments.first());
         let place = self.place(self.tokens[name].at);
+        let method = self.image(name);
+        let prepared = CompiledArgument::new(method, &arguments).unwrap_or_else(|reason| {
+            if self.guesses == 0 && self.shared.failing_call.is_none() {
+                self.shared.failing_call = Some((place, format!("this call of `{method}` always fails: {reason}")));
+            }
+            CompiledArgument::Nothing
+        });
         Ok(Step::Method(Box::new(Call { name: self.image(name).into(), arguments: arguments.into(), prepared, place })))
     }
 

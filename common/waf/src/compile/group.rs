@@ -2,7 +2,7 @@
 
 use std::collections::BTreeMap;
 
-use sluice_model::{Diagnostic, nearest::nearest};
+use sluice_model::{Diagnostic, codes, nearest::nearest};
 use sluice_proto::model::{
     RuleGroup, WafManagedRuleGroup, WafName, WafRule, WafRuleActionOverride, WafRuleGroupReference, WafStatement,
 };
@@ -72,7 +72,11 @@ impl Compiler<'_> {
         // Not an error: a rule can be removed from a group that is in use.
         for (rule, (_, at)) in overrides.iter().filter(|(rule, _)| group.rules.iter().all(|known| known.name != **rule))
         {
-            self.problems.0.warning("no-effect", at, format!("the rule group has no rule {rule:?}"));
+            self.problems.0.push(Diagnostic::warning(
+                codes::NO_EFFECT,
+                at,
+                format!("the rule group has no rule {rule:?}"),
+            ));
         }
         self.group_rules(&group, (name, &overrides), &container.rate_scope, &format!("{at}.ARN."));
         Some(())
@@ -144,7 +148,7 @@ impl Compiler<'_> {
                 "this group identifies bots by their User-Agent header: it has no rule {DATA_CENTER_RULE}, and it \
                  blocks HTTP libraries and all crawlers that reverse DNS does not verify"
             );
-            let warning = Diagnostic::warning("bot-control", format!("{at}.Name"), message);
+            let warning = Diagnostic::warning(codes::BOT_CONTROL, format!("{at}.Name"), message);
             self.problems.0.push(
                 warning.hint(
                     "override CategoryHttpLibrary and SignalNonBrowserUserAgent with Count to admit HTTP libraries",

@@ -1,5 +1,6 @@
 //! Compiles rate-based statements.
 
+use sluice_model::{Diagnostic, codes};
 use sluice_proto::model::{WafNamedRateKey, WafRateBased, WafRateKey};
 
 use super::{Compiler, Container, field::NAME_BYTES_MAX};
@@ -67,7 +68,7 @@ impl Compiler<'_> {
             && !rate.custom_keys.iter().any(uses_header)
         {
             let message = "this has no effect without the AggregateKeyType FORWARDED_IP or a ForwardedIP key";
-            self.problems.0.warning("no-effect", format!("{at}.ForwardedIPConfig"), message);
+            self.problems.0.push(Diagnostic::warning(codes::NO_EFFECT, format!("{at}.ForwardedIPConfig"), message));
         }
         match key_type {
             KeyType::Ip => Some(vec![RateKey::Address(AddressSource::Client)]),

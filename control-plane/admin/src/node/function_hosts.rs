@@ -2,7 +2,8 @@
 
 use std::{collections::BTreeSet, fmt, sync::Arc};
 
-use sluice_plan::{error::fault, planner::FunctionHosts};
+use sluice_model::codes;
+use sluice_plan::{error, planner::FunctionHosts};
 use sluice_proto::{
     admin::{FunctionRuntimes, NodeLine},
     model::Diagnostic,
@@ -51,7 +52,7 @@ fn warning(connected: &BTreeSet<String>, nodes: &[NodeLine]) -> Option<Diagnosti
         )
     };
     let hint = "restart each data node with --limits-functions N (`functions` under [limits] in its settings file)";
-    Some(Diagnostic { severity: "warning".to_owned(), ..fault("functions-disabled", "", message, hint) })
+    Some(error::warning(codes::FUNCTIONS_DISABLED, "", message, hint))
 }
 
 #[cfg(test)]

@@ -137,6 +137,10 @@ impl Schema {
                     .for_each(|(n, item)| self.collect_faults(of, item, &format!("{at}[{n}]"), faults));
             }
             _ if fits(shape, value) => {}
+            // The number may be a password or a key that lacks its quotes.
+            (Shape::Text, Value::Number(_)) => {
+                faults.push(fault("wrong-type", at, "expected text, found a number", "put it in quotes"))
+            }
             _ => faults.push(fault(
                 "wrong-type",
                 at,

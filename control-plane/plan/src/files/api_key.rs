@@ -1,6 +1,6 @@
 //! `kind: ApiKey`: an API key with a supplied or generated value.
 
-use sluice_model::Diagnostic;
+use sluice_model::{Diagnostic, codes};
 use sluice_proto::{admin::Object, model::ApiKey, raft::Table};
 
 use crate::{
@@ -39,7 +39,7 @@ pub(super) fn plan(planner: &mut Planner<'_>, object: &Object) -> Result<ObjectP
     let mut planned = planner.put_api_key(desired, None).map_err(|error| error.under("spec"))?;
     planned.warnings.extend(removed_expiry.map(|date| {
         let message = "the file has no expiresDate, so it removes the key's expiry";
-        let warning = Diagnostic::warning("key-expiry-removed", "expiresDate", message);
+        let warning = Diagnostic::warning(codes::KEY_EXPIRY_REMOVED, "expiresDate", message);
         sluice_proto::model::Diagnostic::from(warning.hint(format!("to retain it, add `expiresDate: {date}`")))
     }));
     let id = planned.result.name.ids.first().cloned().unwrap_or_default();

@@ -14,6 +14,7 @@ use sluice_model::{
         expression::Source,
         integration::aggregation::{all_parameters, all_parameters_mut, parameter_path},
     },
+    codes,
     credential::{is_credential, is_secret_mapping},
     match_document,
     secret_fields::{SecretForm, provided_fields},
@@ -26,7 +27,7 @@ use sluice_proto::{
 use crate::{
     contents::Contents,
     document::{read, resource_kind::ResourceKind},
-    error::fault,
+    error::warning,
     files::export::json_of,
     planner::Planner,
     secrets::VariableReader,
@@ -197,5 +198,5 @@ sluice_model::with_kinds!(define_kind_named);
 fn not_compared(at: String) -> Diagnostic {
     let (message, hint) =
         ("this secret was not compared with its stored value", "comparing secrets requires the role deployer");
-    Diagnostic { severity: "warning".to_owned(), ..fault("secret-not-compared", at, message, hint) }
+    warning(codes::SECRET_NOT_COMPARED, at, message, hint)
 }

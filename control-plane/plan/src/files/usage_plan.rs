@@ -10,7 +10,7 @@
 use std::collections::BTreeSet;
 
 use serde_json::Value;
-use sluice_model::Diagnostic;
+use sluice_model::{Diagnostic, codes};
 use sluice_proto::{
     admin::Object,
     model::{ApiStage, UsagePlan},
@@ -49,7 +49,7 @@ pub(super) fn plan(planner: &mut Planner<'_>, object: &Object, names: &Names) ->
     let mut planned = planner.put_usage_plan(desired.clone(), None).map_err(|error| error.under("spec"))?;
     planned.warnings.extend(found.and_then(|found| found.document.per).filter(|_| desired.per.is_none()).map(|per| {
         let message = "the file has no `per`, so the plan no longer limits callers";
-        let warning = Diagnostic::warning("caller-limits-removed", "per", message);
+        let warning = Diagnostic::warning(codes::CALLER_LIMITS_REMOVED, "per", message);
         warning.hint(format!("to retain the limits, add `per: {per}`")).into()
     }));
     let id = planned.result.name.ids.first().cloned().unwrap_or_default();

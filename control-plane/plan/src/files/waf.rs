@@ -1,7 +1,7 @@
 //! WAF resources in configuration files. They refer to each other by name, and are exported without IDs.
 
 use serde_json::Value;
-use sluice_model::waf_arn::WafKind;
+use sluice_model::{codes, waf_arn::WafKind};
 use sluice_proto::model::{Diagnostic, IpSet, RegexPatternSet, RuleGroup, WebAcl};
 
 use super::{
@@ -44,7 +44,7 @@ impl_file_document!(IpSet, RegexPatternSet, RuleGroup(rules), WebAcl(rules));
 fn encoding_warning(spec: &Value) -> Option<Diagnostic> {
     let (encoded, text) = sluice_waf::encoded_search_string(spec)?;
     let message = format!("every SearchString looks like Base64, but is read as text: {encoded:?}, not {text:?}");
-    let warning = sluice_model::Diagnostic::warning("search-string-encoding", "spec.rules", message);
+    let warning = sluice_model::Diagnostic::warning(codes::SEARCH_STRING_ENCODING, "spec.rules", message);
     Some(warning.hint("if the rules come from the AWS CLI, rename the field to SearchStringBase64").into())
 }
 

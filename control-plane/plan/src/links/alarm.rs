@@ -3,7 +3,7 @@
 use sluice_model::{
     Diagnostic,
     check::alarm::cloudwatch::{all_actions, has_topic, is_arn, is_topic, unavailable_reason},
-    level,
+    codes, level,
 };
 use sluice_proto::{model::Alarm, raft::Table};
 
@@ -17,7 +17,7 @@ pub(super) fn warnings(view: &StateView, alarm: &Alarm) -> Vec<Diagnostic> {
         Some(reason) => {
             let message = format!("the alarm will never have data: {reason}");
             let hint = "correct the metric, or create the alarm in the service that has the metric";
-            vec![Diagnostic::warning("alarm-without-data", "metricName", message).hint(hint)]
+            vec![Diagnostic::warning(codes::ALARM_WITHOUT_DATA, "metricName", message).hint(hint)]
         }
         None => action_warnings(view, alarm),
     }
@@ -29,7 +29,8 @@ pub(crate) fn action_warnings(view: &StateView, alarm: &Alarm) -> Vec<Diagnostic
     }
     let mut warnings = Vec::new();
     for action in all_actions(alarm).into_iter().filter(|action| is_arn(action) && !is_topic(action)) {
-        let warning = Diagnostic::warning("alarm-action-ignored", AT, format!("the action {action} has no effect"));
+        let warning =
+            Diagnostic::warning(codes::ALARM_ACTION_IGNORED, AT, format!("the action {action} has no effect"));
         warnings.push(warning.hint("use a standard SNS topic or a webhook URL"));
     }
     if !has_topic(alarm) {
@@ -41,7 +42,7 @@ pub(crate) fn action_warnings(view: &StateView, alarm: &Alarm) -> Vec<Diagnostic
     let holder = view.for_holder(Table::Alarm, &alarm.alarm_name);
     if let Err(command) = topic_credential(view, &holder.scope_owner()) {
         let message = "the alarm has no credential with which to publish to SNS";
-        let warning = Diagnostic::warning("alarm-credential-missing", AT, message);
+        let warning = Diagnostic::warning(codes::ALARM_CREDENTIAL_MISSING, AT, message);
         warnings.push(warning.hint(format!("ask an admin to run `{command}`")));
     }
     warnings
@@ -52,5 +53,5 @@ fn not_saved_again(view: &StateView, alarm: &Alarm) -> Diagnostic {
     let first = if view.level() < level::FIFTH { "finish the upgrade, then " } else { "" };
     let name = alarm.alarm_name.replace('\'', r"'\''");
     let hint = format!("{first}save it again, for example with `sluice alarm set '{name}' --actions-enabled true`");
-    Diagnostic::warning("alarm-topic-inactive", AT, message).hint(hint)
+    Diagnostic::warning(codes::ALARM_TOPIC_INACTIVE, AT, message).hint(hint)
 }

@@ -13,7 +13,7 @@ mod tests;
 use std::collections::{BTreeMap, BTreeSet};
 
 use sluice_compile::Entry;
-use sluice_model::{CredentialKey, Diagnostic, function::policies, protocol::Protocol};
+use sluice_model::{CredentialKey, Diagnostic, codes, function::policies, protocol::Protocol};
 use sluice_proto::{
     model::{Aggregation, Alarm, Function, IamRole, Method, RouteIntegration, Stage},
     raft::Table,
@@ -23,11 +23,11 @@ pub use self::reference::{Reference, default_port_host};
 use crate::{StateView, document::read};
 
 /// The code for a function that an outside service may invoke.
-pub const TRIGGER_UNSUPPORTED: &str = "function-trigger-unsupported";
+pub const TRIGGER_UNSUPPORTED: &str = codes::FUNCTION_TRIGGER_UNSUPPORTED.name();
 /// The code for a role that an outside service would have to assume.
-pub const ROLE_UNUSABLE: &str = "role-unusable-outside";
+pub const ROLE_UNUSABLE: &str = codes::ROLE_UNUSABLE_OUTSIDE.name();
 /// The code for an address that does not reach the cluster's API.
-pub const ADDRESS_UNREACHABLE: &str = "api-address-unreachable";
+pub const ADDRESS_UNREACHABLE: &str = codes::API_ADDRESS_UNREACHABLE.name();
 
 /// A stored object, or a part of one, by its name.
 #[derive(Debug, Clone, Copy)]
@@ -90,7 +90,7 @@ fn triggers(function: &Function, statement_id: Option<&str>) -> Vec<Diagnostic> 
                 "{service:.100} may trigger {}{suffix}, but an outside service cannot invoke a function of Sluice",
                 function.function_name
             );
-            links.push(Diagnostic::warning(TRIGGER_UNSUPPORTED, at.clone(), message).hint(hint));
+            links.push(Diagnostic::warning(codes::FUNCTION_TRIGGER_UNSUPPORTED, at.clone(), message).hint(hint));
         }
     }
     links
@@ -126,7 +126,7 @@ fn outside_role(role: &IamRole) -> Option<Diagnostic> {
     let message =
         format!("{name} is for {:.100}, but an outside service cannot assume a role of the cluster", services.first()?);
     let hint = "create the role in the outside account instead; an emulator may not check the role";
-    Some(Diagnostic::warning(ROLE_UNUSABLE, format!("role {name}"), message).hint(hint))
+    Some(Diagnostic::warning(codes::ROLE_UNUSABLE_OUTSIDE, format!("role {name}"), message).hint(hint))
 }
 
 /// Returns the references in a stage's variables, and in the integration URIs of its deployment.

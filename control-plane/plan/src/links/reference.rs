@@ -2,13 +2,10 @@
 
 use std::collections::BTreeSet;
 
-use sluice_model::{Diagnostic, ids::ACCOUNT_ID, part::key_is_valid};
+use sluice_model::{Diagnostic, codes, ids::ACCOUNT_ID, part::key_is_valid};
 use sluice_proto::{model::Account, raft::Table};
 
-use super::{
-    ADDRESS_UNREACHABLE, ROLE_UNUSABLE,
-    address::{self, Form},
-};
+use super::address::{self, Form};
 use crate::{StateView, document::read};
 
 const SET_URL: &str = "ask an admin to run `sluice account set --execute-api-url https://execute-api.DOMAIN`";
@@ -75,13 +72,17 @@ impl Reference {
                     ),
                 };
                 let hint = if needs_url { format!("{SET_URL}, then {REDEPLOY}") } else { REDEPLOY.to_owned() };
-                (ADDRESS_UNREACHABLE, problem, hint)
+                (codes::API_ADDRESS_UNREACHABLE, problem, hint)
             }
             Target::Role { name, account } => {
                 let is_own = |id: &String| read::aws_account(view).own_ids().any(|own| own == id);
                 view.get(Table::IamRole, &[name]).filter(|_| account.as_ref().is_none_or(is_own))?;
                 let hint = "name a role of the outside account; an emulator may not check the role";
-                (ROLE_UNUSABLE, "names a role of the cluster, which an outside service cannot assume", hint.to_owned())
+                (
+                    codes::ROLE_UNUSABLE_OUTSIDE,
+                    "names a role of the cluster, which an outside service cannot assume",
+                    hint.to_owned(),
+                )
             }
         };
         Some(Diagnostic::warning(code, self.at.clone(), format!("{} of {holder} {problem}", self.at)).hint(hint))

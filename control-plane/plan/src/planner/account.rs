@@ -5,6 +5,7 @@ mod team;
 
 use sluice_model::{
     aws_account::{SEPARATE, SEPARATE_BY_DEFAULT},
+    codes,
     ids::ACCOUNT_ID,
 };
 use sluice_proto::{
@@ -72,7 +73,7 @@ fn withdrawals(old: &Account, new: &Account) -> Vec<Diagnostic> {
         let entries = withdrawn.join(",");
         let message = format!("this change withdraws {entries}, so {effect}");
         let hint = format!("to undo that, run `sluice account add {flag} '{entries}'`");
-        let warning = sluice_model::Diagnostic::warning("entries-removed", field, message).hint(hint);
+        let warning = sluice_model::Diagnostic::warning(codes::ENTRIES_REMOVED, field, message).hint(hint);
         (!withdrawn.is_empty()).then(|| Diagnostic::from(warning))
     };
     let effect = "stacks can no longer create, update or delete such resources";

@@ -6,14 +6,14 @@ use sluice_model::{
         cloudwatch::{has_topic, unavailable_reason},
         is_name,
     },
-    level,
+    codes, level,
 };
 use sluice_proto::model::{Alarm, Diagnostic, Function, Stage, VpcLink};
 
 use super::{OperationPlan, Planner, checked, planned, seconds};
 use crate::{
     document::read,
-    error::{AdminError, fault},
+    error::{self, AdminError},
 };
 
 impl Planner<'_> {
@@ -36,16 +36,13 @@ impl Planner<'_> {
     fn not_there(&self, alarm: &Alarm) -> Option<Diagnostic> {
         if let Some(reason) = unavailable_reason(alarm) {
             let message = format!("the alarm will never have data: {reason}");
-            return Some(Diagnostic {
-                severity: "warning".to_owned(),
-                ..fault("nothing-to-watch", "metricName", message, "")
-            });
+            return Some(error::warning(codes::NOTHING_TO_WATCH, "metricName", message, ""));
         }
         let dimension = |name: &str| alarm.dimensions.get(name);
         let warning = |name: &str, missing: String, hint: String| {
             let (at, message) =
                 (format!("dimensions[\"{name}\"]"), format!("{missing}, so the alarm has no data for now"));
-            Some(Diagnostic { severity: "warning".to_owned(), ..fault("nothing-to-watch", at, message, hint) })
+            Some(error::warning(codes::NOTHING_TO_WATCH, at, message, hint))
         };
         if let Some(link) =
             dimension("VpcLinkId").filter(|id| read::find::<VpcLink>(self.view, std::slice::from_ref(*id)).is_none())

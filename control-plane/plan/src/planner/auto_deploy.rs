@@ -12,7 +12,7 @@ mod rows;
 use std::collections::{BTreeMap, BTreeSet};
 
 use sluice_compile::Entry;
-use sluice_model::{part::is_entry_table, protocol::Protocol};
+use sluice_model::{codes, part::is_entry_table, protocol::Protocol};
 use sluice_proto::{
     model::{Deployment, Diagnostic, RestApi, Stage},
     raft::{RowChange, RowRef, Table, row_change},
@@ -32,7 +32,7 @@ use crate::{
         read::{self, Found},
         resource_kind::row_of,
     },
-    error::{AdminError, Reason, fault},
+    error::{AdminError, Reason, warning},
 };
 
 /// AWS's description of an automatic deployment.
@@ -224,8 +224,7 @@ impl Planner<'_> {
         for failure in attempt.failures.iter().take(WARNINGS_MAX) {
             let message = format!("the API was not fully deployed to stage {}: {failure}", stage.stage_name);
             let hint = "correct the error; the next change of the API or `sluice api deploy` deploys it";
-            warnings
-                .push(Diagnostic { severity: "warning".to_owned(), ..fault("auto-deploy-failed", "", message, hint) });
+            warnings.push(warning(codes::AUTO_DEPLOY_FAILED, "", message, hint));
         }
         Ok(attempt)
     }

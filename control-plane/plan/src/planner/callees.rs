@@ -3,7 +3,7 @@
 use bytes::Bytes;
 use prost::Message as _;
 use sluice_compile::{Callees, Credentials, Entry, Functions, UserPools, VpcLinks, callees_needed, functions_needed};
-use sluice_model::{AwsAccount, CredentialKey, function::has_policy, ids::ACCOUNT_ID};
+use sluice_model::{AwsAccount, CredentialKey, codes, function::has_policy, ids::ACCOUNT_ID};
 use sluice_proto::{
     model::{Diagnostic, Function, Stage},
     raft::{RowRef, Table},
@@ -13,7 +13,7 @@ use super::{Planner, canary_as_stage};
 use crate::{
     StateView,
     document::{read, resource_kind::row},
-    error::fault,
+    error::warning,
 };
 
 impl Planner<'_> {
@@ -105,8 +105,7 @@ pub(super) fn default_credential_warnings(
              policies are not enforced"
         );
         let hint = format!("for least privilege, run `sluice credential create {role}`");
-        let warning = fault("default-credential-used", format!("roles[{role:?}]"), message, hint);
-        Diagnostic { severity: "warning".to_owned(), ..warning }
+        warning(codes::DEFAULT_CREDENTIAL_USED, format!("roles[{role:?}]"), message, hint)
     });
     warnings.collect()
 }

@@ -1,8 +1,9 @@
 //! Warns about limits of 0. As on AWS, they reject every request, which is rarely intended.
 
+use sluice_model::codes;
 use sluice_proto::model::{Account, Diagnostic, Stage, ThrottleSettings, UsagePlan};
 
-use crate::error::fault;
+use crate::error::warning;
 
 /// A document that limits requests.
 pub(crate) trait Limiting {
@@ -21,7 +22,7 @@ impl Limiting for Account {
         let sides = self.throttle_settings.into_iter().flat_map(zeros);
         let warning = |side| {
             let undo = format!("`sluice account set --{side} none`");
-            warning(format!("throttleSettings.{side}Limit"), "all requests to the cluster are", &undo)
+            zero_limit(format!("throttleSettings.{side}Limit"), "all requests to the cluster are", &undo)
         };
         sides.map(warning).collect()
     }
@@ -33,17 +34,17 @@ impl Limiting for UsagePlan {
         let mut warnings = Vec::new();
         for side in self.throttle.into_iter().flat_map(zeros) {
             let undo = format!("`sluice plan set --{side} none`");
-            warnings.push(warning(format!("throttle.{side}Limit"), error, &undo));
+            warnings.push(zero_limit(format!("throttle.{side}Limit"), error, &undo));
         }
         if self.quota.as_ref().is_some_and(|quota| quota.limit == Some(0)) {
-            warnings.push(warning("quota.limit".to_owned(), error, "`sluice plan set --quota none`"));
+            warnings.push(zero_limit("quota.limit".to_owned(), error, "`sluice plan set --quota none`"));
         }
         for (index, stage) in self.api_stages.iter().enumerate() {
             for (method, throttle) in &stage.throttle {
                 warnings.extend(zeros(*throttle).map(|side| {
                     let at = format!("apiStages[{index}].throttle[{method:?}].{side}Limit");
                     let error = format!("requests to {method} with keys of this plan are");
-                    warning(at, &error, &format!("`sluice plan attach --method` with `--{side} none`"))
+                    zero_limit(at, &error, &format!("`sluice plan attach --method` with `--{side} none`"))
                 }));
             }
         }
@@ -63,7 +64,7 @@ impl Limiting for Stage {
             warnings.extend(zeros(ThrottleSettings { rate_limit, burst_limit }).map(|side| {
                 let error = format!("requests to {method}stage {} are", self.stage_name);
                 let undo = format!("`sluice stage set` with '{place}/throttling/{side}Limit-'");
-                warning(format!("methodSettings[{place:?}]"), &error, &undo)
+                zero_limit(format!("methodSettings[{place:?}]"), &error, &undo)
             }));
         }
         for (key, setting) in &self.route_settings {
@@ -72,7 +73,7 @@ impl Limiting for Stage {
                 let rejected = format!("requests to {key} of stage {} are", self.stage_name);
                 let field = if side == "rate" { "throttlingRateLimit" } else { "throttlingBurstLimit" };
                 let undo = format!("`sluice stage set` with 'routeSettings/{key}/{field}-'");
-                warning(format!("routeSettings[{key:?}]"), &rejected, &undo)
+                zero_limit(format!("routeSettings[{key:?}]"), &rejected, &undo)
             }));
         }
         warnings
@@ -85,8 +86,8 @@ fn zeros(throttle: ThrottleSettings) -> impl Iterator<Item = &'static str> {
     rate.into_iter().chain((throttle.burst_limit == Some(0)).then_some("burst"))
 }
 
-fn warning(at: String, error: &str, undo: &str) -> Diagnostic {
+fn zero_limit(at: String, error: &str, undo: &str) -> Diagnostic {
     let message = format!("the limit is 0, so {error} rejected with 429");
     let hint = format!("to remove the limit, run {undo}");
-    Diagnostic { severity: "warning".to_owned(), ..fault("closed", at, message, hint) }
+    warning(codes::CLOSED, at, message, hint)
 }

@@ -3,6 +3,7 @@
 use sluice_model::{
     Diagnostic,
     check::credential::{check, is_name},
+    codes,
     owner::{NameUse, Selection},
 };
 use sluice_proto::{
@@ -58,7 +59,7 @@ impl Planner<'_> {
              use that, and otherwise no access key"
         );
         Some(
-            Diagnostic::warning("credential-missing", "name", message)
+            Diagnostic::warning(codes::CREDENTIAL_MISSING, "name", message)
                 .hint("create the credential again, or change the role"),
         )
     }

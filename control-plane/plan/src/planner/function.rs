@@ -13,6 +13,7 @@ use sluice_compile::{Callees, Entry, callees_needed};
 use sluice_model::{
     CredentialKey, Diagnostics,
     check::function::is_name,
+    codes,
     function::{LATEST, MASK, has_plain_variables, has_policy, has_sealed_variables, policies, qualifier_settings},
     level,
 };
@@ -74,7 +75,7 @@ impl Planner<'_> {
         if before.as_ref().is_some_and(has_policy) && !has_policy(&function) {
             let message = "the function's last resource policy is removed, so every API can invoke it";
             let hint = "to allow no API, set the policy to {\"Statement\": []}";
-            warnings.push(warning(fault("function-opened", "policy", message, hint)));
+            warnings.push(warning(fault(codes::FUNCTION_OPENED.name(), "policy", message, hint)));
         }
         warnings.extend(policies(&function).filter_map(|(_, policy)| self.foreign_account_warning("policy", policy)));
         let texts = policies(&function).map(|(_, text)| text);
@@ -101,7 +102,7 @@ impl Planner<'_> {
             let message = "the environment variables are stored in plain text, because some nodes run an older release \
                            that cannot decrypt them";
             let hint = "upgrade all nodes; the values are then encrypted automatically";
-            warnings.push(warning(fault("variables-not-sealed", "environment.variables", message, hint)));
+            warnings.push(warning(fault(codes::VARIABLES_NOT_SEALED.name(), "environment.variables", message, hint)));
         }
         let rows = vec![self.row(&stored, refs, expected)?];
         Ok(OperationPlan { warnings, ..planned(function, rows) })
@@ -191,7 +192,7 @@ fn unmask(function: &mut Function, before: Option<&Function>) -> Result<Vec<Diag
             let problem = |message: &str| {
                 let hint = "write the real value, or export the function with the role deployer to get it";
                 fault(
-                    "masked-value",
+                    codes::MASKED_VALUE.name(),
                     format!("{prefix}environment.variables[{name:?}]"),
                     format!("{MASK} {message}"),
                     hint,

@@ -6,14 +6,14 @@ use std::collections::BTreeMap;
 
 use prost::Message as _;
 use sluice_compile::Entry;
-use sluice_model::protocol::HttpRouteKey;
+use sluice_model::{codes, protocol::HttpRouteKey};
 use sluice_proto::{
     model::{Diagnostic, Method, Resource, RestApi, Route, Stage},
     raft::Table,
 };
 
 use super::Planner;
-use crate::{error::fault, protocol::DEFAULT_SETTINGS};
+use crate::{error::warning, protocol::DEFAULT_SETTINGS};
 
 /// The methods or routes of one deployment.
 pub(crate) struct Served {
@@ -102,9 +102,9 @@ impl Served {
     pub(super) fn missing(&self, place: &str, stage: &str, what: &str) -> Option<Diagnostic> {
         if let Some(routes) = &self.routes {
             let message = format!("stage {stage} does not serve the route {place}, so this {what}");
-            let warning = fault("route-not-served", "", message, "deploy the route, or correct the route key");
+            let hint = "deploy the route, or correct the route key";
             let is_missing = place != DEFAULT_SETTINGS && !routes.contains_key(place);
-            return is_missing.then(|| Diagnostic { severity: "warning".to_owned(), ..warning });
+            return is_missing.then(|| warning(codes::ROUTE_NOT_SERVED, "", message, hint));
         }
         let (path, verb) = place_of(place)?;
         if self.at(&path, verb).next().is_some() || (path.as_str(), verb) == ("/*", "*") {
@@ -112,7 +112,7 @@ impl Served {
         }
         let message = format!("stage {stage} has no route {verb} {path}, so this {what}");
         let hint = "deploy the method, or correct the path and HTTP method";
-        Some(Diagnostic { severity: "warning".to_owned(), ..fault("method-not-served", "", message, hint) })
+        Some(warning(codes::METHOD_NOT_SERVED, "", message, hint))
     }
 }
 

@@ -3,7 +3,10 @@
 pub(super) mod rollout;
 pub(super) mod rollout_state;
 
-use sluice_model::level::{self, Leveled as _, leveled};
+use sluice_model::{
+    codes,
+    level::{self, Leveled as _, leveled},
+};
 use sluice_proto::{
     admin::FlushStageCache,
     model::{Deployment, Diagnostic, PreviousVariables, Stage},
@@ -20,7 +23,7 @@ use crate::{
         read,
         resource_kind::{ResourceKind as _, row},
     },
-    error::{AdminError, fault},
+    error::{AdminError, fault, warning},
     protocol::{check_stage, reject},
 };
 
@@ -135,9 +138,7 @@ impl Planner<'_> {
             return None;
         }
         let message = format!("the API would have {} stages; AWS allows {AWS_STAGES_MAX} by default", present + 1);
-        let mut warning = fault("aws-limit", "stageName", message, "");
-        "warning".clone_into(&mut warning.severity);
-        Some(warning)
+        Some(warning(codes::AWS_LIMIT, "stageName", message, ""))
     }
 
     /// Checks that a deployment exists, reporting an error at the field `at` otherwise.

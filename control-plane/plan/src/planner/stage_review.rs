@@ -8,7 +8,7 @@ use std::{
 };
 
 use sluice_compile::{COMPILE_PANICKED, CompiledApi, Entry, Staging, caught, check_access, functions_needed};
-use sluice_model::{CredentialKey, Diagnostic, Severity, check::usage_plan::callers::CallerRule};
+use sluice_model::{Code, CredentialKey, Diagnostic, Severity, check::usage_plan::callers::CallerRule, codes};
 use sluice_proto::{
     model::{Deployment, Stage},
     raft::Table,
@@ -23,32 +23,25 @@ use super::{
 };
 use crate::{StateView, cache::compiler::uncached_entries, document::read, links};
 
-/// The codes of the warnings that mean that a route cannot work or a setting is not enforced. Other warnings are advice.
-const LISTED_WARNINGS: [&str; 24] = [
-    "ambiguous-variable",
-    "binary-mock",
-    "cache-disabled",
-    "closed",
-    "credential-missing",
-    "credential-restricted",
-    "expression-unused",
-    "function-missing",
-    "integration-missing",
-    "invalid-mapping",
-    "mapping-unused",
-    "mcp-no-method",
-    "method-not-served",
-    "model-media-type",
-    "model-unused",
-    "policy-key-absent",
-    "policy-never-matches",
-    "protection-unused",
-    "qualifier-ignored",
-    "route-not-served",
-    "schema-not-enforced",
-    "server-name-ignored",
-    "unknown-variable",
-    "vpc-link-unmapped",
+/// The warnings that are problems although they are not blocking: a step is missing, or a setting has no effect. Others are advice.
+const LISTED_WARNINGS: [Code; 17] = [
+    codes::AMBIGUOUS_VARIABLE,
+    codes::CACHE_DISABLED,
+    codes::CLOSED,
+    codes::CREDENTIAL_MISSING,
+    codes::CREDENTIAL_RESTRICTED,
+    codes::EXPRESSION_UNUSED,
+    codes::FUNCTION_MISSING,
+    codes::INVALID_MAPPING,
+    codes::MAPPING_UNUSED,
+    codes::METHOD_NOT_SERVED,
+    codes::PROTECTION_UNUSED,
+    codes::QUALIFIER_IGNORED,
+    codes::ROUTE_NOT_SERVED,
+    codes::SCHEMA_NOT_ENFORCED,
+    codes::SERVER_NAME_IGNORED,
+    codes::UNKNOWN_VARIABLE,
+    codes::VPC_LINK_UNMAPPED,
 ];
 /// Maximum number of problems recorded per stage and diagnostic code. This limits the cache size.
 const PROBLEMS_PER_CODE_MAX: usize = 20;
@@ -195,7 +188,8 @@ impl StageReview {
 }
 
 fn is_listed(problem: &Diagnostic) -> bool {
-    problem.is_error() || LISTED_WARNINGS.contains(&&*problem.code)
+    problem.is_error()
+        || codes::find(&problem.code).is_some_and(|code| code.is_blocking() || LISTED_WARNINGS.contains(&code))
 }
 
 /// Returns an error for each route that failed to deploy automatically, and for any other failure in the stage's deployment status.

@@ -1,6 +1,6 @@
 //! VPC links: named pools of private backends.
 
-use sluice_model::Diagnostic;
+use sluice_model::{Diagnostic, codes};
 use sluice_proto::{model::VpcLink, raft::Table};
 
 use super::{OperationPlan, Planner, check_id, checked, planned};
@@ -47,5 +47,5 @@ fn unused_health_check(link: &VpcLink) -> Option<Diagnostic> {
     let hint =
         "to check the backends of a load balancer or listener, pass the health check flags to `sluice vpc-link map`";
     let is_unused = link.health_check.is_some() && link.target_arns.is_empty() && link.cloud_map.is_none();
-    is_unused.then(|| Diagnostic::warning("health-check-unused", "healthCheck", message).hint(hint))
+    is_unused.then(|| Diagnostic::warning(codes::HEALTH_CHECK_UNUSED, "healthCheck", message).hint(hint))
 }

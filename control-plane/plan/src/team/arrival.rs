@@ -2,7 +2,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use sluice_model::{function::role_name, owner::Owner};
+use sluice_model::{codes, function::role_name, owner::Owner};
 use sluice_proto::{
     model::{Alarm, Diagnostic, Function, Team, UsagePlan},
     raft::Table,
@@ -135,7 +135,7 @@ pub(crate) fn changed_stack_credential(before: Option<String>, after: Option<&st
     let message = format!(
         "existing stacks no longer use the credential {before}; an outside resource that the next one cannot find counts as deleted"
     );
-    let warning = sluice_model::Diagnostic::warning("stack-credential-changed", "", message);
+    let warning = sluice_model::Diagnostic::warning(codes::STACK_CREDENTIAL_CHANGED, "", message);
     Some(warning.hint("check that the new credential reaches the stacks' outside resources").into())
 }
 

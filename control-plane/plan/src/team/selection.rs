@@ -5,6 +5,7 @@
 pub(super) mod operation;
 
 use sluice_model::{
+    codes,
     owner::{NameUse, Owner, Selection},
     team::owning_object,
 };
@@ -17,11 +18,8 @@ use sluice_state::{OwnerView, has_generated_ids};
 use super::rows::{ObjectId, PlannedOwners, denied, put_of, target};
 use crate::{
     StateView,
-    error::{AdminError, Reason, fault},
+    error::{self, AdminError, Reason, fault},
 };
-
-/// The code of the errors and warnings about another owner's object.
-const CODE: &str = "team-object";
 
 /// Returns what the platform's name for `object` selects.
 fn selection(view: &StateView, object: &ObjectId, name_use: NameUse) -> Selection {
@@ -73,7 +71,12 @@ pub(crate) fn check_definition(
         Selection::Foreign(owner) => Ok(Some(warning(format!("the object belongs to {owner}"), &owner, at))),
         Selection::Denied(owner) => {
             let hint = format!("use another name, or pass --team {} to change that team's object", owner.name());
-            Err(AdminError::faults(vec![fault(CODE, at, format!("the object belongs to {owner}"), hint)]))
+            Err(AdminError::faults(vec![fault(
+                codes::TEAM_OBJECT.name(),
+                at,
+                format!("the object belongs to {owner}"),
+                hint,
+            )]))
         }
         _ => Ok(None),
     }
@@ -119,7 +122,11 @@ pub(crate) fn explain_missing(view: &OwnerView<'_>, mut error: AdminError) -> Ad
         let object = ObjectId::new(table, &id);
         let share = format!("sluice team share {} {}", view.scope_owner().name(), object.argument());
         let hint = format!("{object} belongs to {owner}; if its use is intended, run `{share}`");
-        for diagnostic in error.diagnostics.iter_mut().filter(|one| one.code != CODE && is_mentioned(&one.message)) {
+        for diagnostic in error
+            .diagnostics
+            .iter_mut()
+            .filter(|one| one.code != codes::TEAM_OBJECT.name() && is_mentioned(&one.message))
+        {
             diagnostic.hint.clone_from(&hint);
         }
         if is_mentioned(&error.message) {
@@ -139,5 +146,5 @@ fn remedy(object: &ObjectId, owner: &Owner) -> String {
 
 fn warning(message: String, owner: &Owner, at: &str) -> Diagnostic {
     let hint = format!("its members can read what you apply; pass --team {} if that is intended", owner.name());
-    Diagnostic { severity: "warning".to_owned(), ..fault(CODE, at, message, hint) }
+    error::warning(codes::TEAM_OBJECT, at, message, hint)
 }

@@ -3,6 +3,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use sluice_model::{
+    codes,
     function::has_policy,
     level::FOURTH,
     limits::DIAGNOSTICS_MAX,
@@ -223,7 +224,7 @@ impl Transfer {
         self.objects.keys().find(|object| matches!(object.table, Table::RestApi | Table::Function))?;
         let message = format!("team {} may not use the default credential, so calls that rely on it fail", team.name);
         Some(as_warning(fault(
-            "default-credential-denied",
+            codes::DEFAULT_CREDENTIAL_DENIED.name(),
             "team",
             message,
             "grant it with `sluice team set --allow-default-credential`",
@@ -427,7 +428,7 @@ fn unknown_calls_warning<'a>(
     former_users.collect::<BTreeSet<_>>().into_iter().find(runs_code)?;
     let message = "only the functions and parameters that policies name by their exact ARNs were checked; a function's code may \
         make other calls, which no longer reach an object of another owner";
-    Some(as_warning(fault("unchecked-calls", "", message, "check what the functions invoke and read")))
+    Some(as_warning(fault(codes::UNCHECKED_CALLS.name(), "", message, "check what the functions invoke and read")))
 }
 
 /// Names an object in a message. A parameter's ID is only a digest.

@@ -4,7 +4,7 @@
 //! until deployment.
 
 use sluice_model::{
-    Diagnostic, Diagnostics, Digest, Severity,
+    Diagnostic, Diagnostics, Digest, Severity, codes,
     protocol::{DEFAULT, Protocol},
 };
 use sluice_proto::model::{RestApi, Route, RouteIntegration, document::Kind};
@@ -17,13 +17,13 @@ use crate::{
     expression::{
         selection::{Scope, SelectionExpression},
         value_source::ANY_PATH_VARIABLE,
-        variable_name::{AMBIGUOUS_VARIABLE, ambiguous_variable},
+        variable_name::ambiguous_variable,
     },
 };
 
 /// The diagnostic codes that prevent a configuration object from being stored.
 const REJECTED: [&str; 7] = [
-    AMBIGUOUS_VARIABLE,
+    codes::AMBIGUOUS_VARIABLE.name(),
     "invalid-combination",
     "invalid-expression",
     "invalid-mapping",

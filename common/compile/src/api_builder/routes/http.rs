@@ -2,7 +2,7 @@
 
 use std::sync::Arc;
 
-use sluice_model::{Diagnostic, Diagnostics, Digest, protocol::DEFAULT};
+use sluice_model::{Diagnostic, Diagnostics, Digest, codes, protocol::DEFAULT};
 use sluice_proto::model::{Integration, Method, RouteIntegration};
 
 use super::{
@@ -80,7 +80,7 @@ pub(super) fn compile_with_variables(
     let key = source.route.route_key.as_str();
     let Some(integration) = source.integration else {
         let skipped =
-            Diagnostic::warning("integration-missing", "target", "the route is not served: it has no integration");
+            Diagnostic::warning(codes::INTEGRATION_MISSING, "target", "the route is not served: it has no integration");
         problems.push(skipped.hint("set the target to integrations/ID"));
         return None;
     };

@@ -1,7 +1,7 @@
 //! `tlsConfig.serverNameToVerify`. As on AWS, it applies only to private integrations.
 
 use http::Uri;
-use sluice_model::{Diagnostic, Diagnostics};
+use sluice_model::{Diagnostic, Diagnostics, codes};
 use sluice_proto::model::RouteIntegration;
 
 use crate::NOT_SUPPORTED_YET;
@@ -23,9 +23,9 @@ pub(super) fn check_unused_server_name(integration: &RouteIntegration, problems:
         let message = "a private integration whose URI is a URL can verify only the host of that URL";
         Diagnostic::error(NOT_SUPPORTED_YET, AT, message).hint(hint)
     } else if integration.integration_type.starts_with("HTTP") {
-        Diagnostic::warning("server-name-ignored", AT, ignored).hint(hint)
+        Diagnostic::warning(codes::SERVER_NAME_IGNORED, AT, ignored).hint(hint)
     } else {
-        Diagnostic::warning("field-ignored", AT, ignored)
+        Diagnostic::warning(codes::FIELD_IGNORED, AT, ignored)
     });
 }
 

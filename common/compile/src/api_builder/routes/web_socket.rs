@@ -7,7 +7,7 @@ use std::{collections::BTreeSet, sync::Arc};
 
 use ahash::AHashMap;
 use sluice_model::{
-    Diagnostic, Diagnostics, Digest,
+    Diagnostic, Diagnostics, Digest, codes,
     protocol::{CONNECT, DEFAULT},
 };
 use sluice_proto::model::{Integration, Method, RestApi, Route, RouteIntegration};
@@ -113,7 +113,7 @@ pub(super) fn compile(
     };
     let Some(integration) = source.integration.or((is_connect || route.id.is_empty()).then_some(&accepting)) else {
         let skipped =
-            Diagnostic::warning("integration-missing", "target", "the route is not served: it has no integration");
+            Diagnostic::warning(codes::INTEGRATION_MISSING, "target", "the route is not served: it has no integration");
         problems.push(skipped.hint("set the target to integrations/ID"));
         return None;
     };
@@ -145,7 +145,7 @@ impl WebSocketRoute {
         let expression = route.model_selection_expression.as_deref().filter(|text| !text.is_empty());
         if expression.is_none() && route.request_models.keys().any(|key| key != DEFAULT) {
             let message = "without a modelSelectionExpression, only the model with the key $default validates messages";
-            problems.push(Diagnostic::warning("model-unused", "requestModels", message));
+            problems.push(Diagnostic::warning(codes::MODEL_UNUSED, "requestModels", message));
         }
         let model_selection =
             SelectionExpression::compile("modelSelectionExpression", expression, Scope::Request, problems);

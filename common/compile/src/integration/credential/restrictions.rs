@@ -6,6 +6,7 @@ use sluice_model::{
     Diagnostic,
     aws_account::{dns_suffix, partition_of},
     check::account::is_region,
+    codes,
 };
 use sluice_proto::raft::Table;
 
@@ -71,7 +72,7 @@ impl Restrictions<'_> {
             (false, false) => "marked for functions",
         };
         let message = format!("the credential {:?} is {kind}, so it does not sign {usage}", self.credential.name);
-        Diagnostic::error("credential-restricted", at, message)
+        Diagnostic::error(codes::CREDENTIAL_RESTRICTED, at, message)
             .hint("create a separate credential with `sluice credential create`")
     }
 

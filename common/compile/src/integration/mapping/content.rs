@@ -1,7 +1,7 @@
 //! Compiles mapping templates.
 
 use bytes::Bytes;
-use sluice_model::{Diagnostic, Diagnostics};
+use sluice_model::{Diagnostic, Diagnostics, codes};
 use sluice_template::Template;
 
 use crate::expression::static_template::static_text;
@@ -29,7 +29,14 @@ impl MappingTemplate {
             return Some(Self::Static(text.into()));
         }
         match Template::parse(text) {
-            Ok(template) => Some(Self::Rendered(Box::new(template))),
+            Ok(template) => {
+                if let Some(call) = template.failing_call() {
+                    let message = format!("line {}, column {}: {}", call.line, call.column, call.message);
+                    let hint = "change the call's first argument; requests that reach the call get 500";
+                    problems.push(Diagnostic::warning(codes::TEMPLATE_CALL_FAILS, at, message).hint(hint));
+                }
+                Some(Self::Rendered(Box::new(template)))
+            }
             Err(mistakes) => {
                 for mistake in mistakes {
                     let message = format!("line {}, column {}: {}", mistake.line, mistake.column, mistake.message);

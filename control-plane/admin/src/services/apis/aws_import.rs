@@ -104,8 +104,9 @@ pub(super) fn apply_settings(mut api: RestApi, existing: Option<RestApi>, option
 
 /// Reports up to `limit` ignored fields of an HTTP API as AWS does: as information, which does not fail an import.
 pub(super) fn move_to_import_info(warnings: &mut Vec<Diagnostic>, api: &mut RestApi, limit: usize) {
-    let is_ignored_field =
-        |warning: &Diagnostic| ["field-ignored", "extension-ignored"].contains(&warning.code.as_str());
+    let is_ignored_field = |warning: &Diagnostic| {
+        ["field-ignored", "extension-ignored", "protection-ignored"].contains(&warning.code.as_str())
+    };
     api.import_info.extend(warnings.iter().filter(|warning| is_ignored_field(warning)).take(limit).map(in_words));
     warnings.retain(|warning| !is_ignored_field(warning));
 }
@@ -117,7 +118,8 @@ pub(super) fn warnings(all: Vec<Diagnostic>, path_prefix: impl FnOnce() -> Strin
     let is_advisory = |warning: &Diagnostic| {
         let is_in_integration =
             warning.at.contains("x-amazon-apigateway-integration") && !warning.at.contains("tlsConfig");
-        ADVISORY_CODES.contains(&warning.code.as_str()) || (warning.code == "field-ignored" && is_in_integration)
+        let is_ignored = ["field-ignored", "protection-ignored"].contains(&warning.code.as_str());
+        ADVISORY_CODES.contains(&warning.code.as_str()) || (is_ignored && is_in_integration)
     };
     let reword = |warning: Diagnostic| match mapping_warning(&warning, &prefix) {
         Some(message) => Diagnostic { at: String::new(), message, hint: String::new(), ..warning },

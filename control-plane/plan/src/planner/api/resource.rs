@@ -1,5 +1,6 @@
 //! Resources: nodes of the path tree.
 
+use sluice_model::codes;
 use sluice_proto::{
     model::{Diagnostic, Resource},
     raft::{RowChange, Table},
@@ -11,7 +12,7 @@ use crate::{
         read,
         resource_kind::{ResourceKind, row, row_of},
     },
-    error::{AdminError, fault},
+    error::{AdminError, warning},
     planner::{OperationPlan, Planner, check_id, checked, missing, planned, removal},
 };
 
@@ -127,8 +128,7 @@ fn check_siblings(resource: &Resource, index: &ApiIndex) -> Result<Vec<Diagnosti
                  allow",
                 resource.path, sibling.path
             );
-            let warning = fault("sibling-variables", "pathPart", message, "");
-            warnings.push(Diagnostic { severity: "warning".to_owned(), ..warning });
+            warnings.push(warning(codes::SIBLING_VARIABLES, "pathPart", message, ""));
         }
     }
     Ok(warnings)

@@ -1,6 +1,6 @@
 //! Custom domains. A domain's row refers to its certificate, trust store and stages, which prevents their deletion.
 
-use sluice_model::{certificate::id_from_reference, day, trust_store::VERSION_TAG};
+use sluice_model::{certificate::id_from_reference, codes, day, trust_store::VERSION_TAG};
 use sluice_proto::{
     model::{Certificate, Diagnostic, DomainName, TrustStore},
     raft::{RowRef, Table},
@@ -8,12 +8,12 @@ use sluice_proto::{
 
 use super::{
     certificate::{coverage, is_valid_for},
-    protection::{targets, warning},
+    protection::targets,
     trust_store::trust_store_name,
 };
 use crate::{
     document::{read, resource_kind::row},
-    error::{AdminError, describe_row, fault},
+    error::{AdminError, describe_row, fault, warning},
     planner::{OperationPlan, Planner, checked, planned, seconds},
     protocol::reject,
 };
@@ -191,7 +191,12 @@ impl Planner<'_> {
         read::by_id::<Certificate>(self.view, id)?.acme?;
         let message =
             format!("no domain uses certificate {id} after this change, but the cluster continues to renew it");
-        Some(warning("unused-certificate", "", message, format!("to stop that, run `sluice certificate delete {id}`")))
+        Some(warning(
+            codes::UNUSED_CERTIFICATE,
+            "",
+            message,
+            format!("to stop that, run `sluice certificate delete {id}`"),
+        ))
     }
 }
 

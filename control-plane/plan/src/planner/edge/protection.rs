@@ -2,6 +2,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
+use sluice_model::codes;
 use sluice_proto::{
     model::{Diagnostic, DomainName, RestApi, Stage, TrustStore},
     raft::Table,
@@ -9,7 +10,7 @@ use sluice_proto::{
 use sluice_x509::{describe, describe_revocation_lists};
 
 use super::trust_store::trust_store_name;
-use crate::{document::read, error::fault, planner::Planner};
+use crate::{document::read, error::warning, planner::Planner};
 
 /// Maximum number of domains per stage or API that are checked for inconsistent mutual TLS settings. It avoids quadratic time with many
 /// domains.
@@ -39,7 +40,7 @@ impl Planner<'_> {
                 let message =
                     format!("clients can still call API {} without a certificate at its default endpoint", api.name);
                 let hint = format!("run `sluice api set {api_id} disableExecuteApiEndpoint=true`, then deploy the API");
-                warnings.push(warning("default-endpoint-enabled", "", message, hint));
+                warnings.push(warning(codes::DEFAULT_ENDPOINT_ENABLED, "", message, hint));
             }
             warnings.extend(self.unprotected_domains(domain, &api, stage));
         }
@@ -55,7 +56,7 @@ impl Planner<'_> {
             let name = &domain.domain_name;
             let message = format!("this change turns off mutual TLS: {name} accepts clients without a certificate");
             let hint = format!("to require certificates, specify the trust store {previous}");
-            return vec![warning("protection-removed", MUTUAL_TLS, message, hint)];
+            return vec![warning(codes::PROTECTION_REMOVED, MUTUAL_TLS, message, hint)];
         };
         let store = |reference: &str| read::by_id::<TrustStore>(self.view, &trust_store_name(self.view, reference)?);
         let Some((previous, next)) = (previous != next).then(|| store(previous).zip(store(next))).flatten() else {
@@ -93,7 +94,7 @@ impl Planner<'_> {
         let message =
             format!("{stage}API {} requires a client certificate at {protected}, but not at {open}", api.name);
         let hint = "give each of these domains a trust store, or remove its mapping or routing rule";
-        Some(warning("unprotected-domain", "", message, hint))
+        Some(warning(codes::UNPROTECTED_DOMAIN, "", message, hint))
     }
 }
 
@@ -113,7 +114,7 @@ pub(crate) fn removed_protection(stage: &Stage, before: Option<&Stage>) -> Vec<D
     let warnings = fields.into_iter().filter_map(|(at, before, after, noun, effect)| {
         let removed = before.as_ref().filter(|value| !value.is_empty() && after.is_none())?;
         let message = format!("this change removes the {noun} from stage {}, so {effect}", stage.stage_name);
-        Some(warning("protection-removed", at, message, format!("to retain it, set {at} to {removed}")))
+        Some(warning(codes::PROTECTION_REMOVED, at, message, format!("to retain it, set {at} to {removed}")))
     });
     warnings.collect()
 }
@@ -135,7 +136,7 @@ pub(super) fn lost_revocations(
         let noun = if count == 1 { "certificate" } else { "certificates" };
         let message = format!("this change drops the revocation of {count} {noun} issued by {issuer:?}");
         let hint = "unless they have expired or their issuer is removed too, add the issuer's current revocation list";
-        (count > 0).then(|| warning("revocation-removed", at, message, hint))
+        (count > 0).then(|| warning(codes::REVOCATION_REMOVED, at, message, hint))
     });
     warnings.collect()
 }
@@ -157,8 +158,4 @@ pub(super) fn targets(domain: &DomainName) -> impl Iterator<Item = (String, &str
     mappings.chain(
         rules.map(|(index, one)| (format!("routingRules[{index}]"), one.api_id.as_str(), Some(one.stage.as_str()))),
     )
-}
-
-pub(super) fn warning(code: &str, at: &str, message: String, hint: impl Into<String>) -> Diagnostic {
-    Diagnostic { severity: "warning".to_owned(), ..fault(code, at, message, hint) }
 }

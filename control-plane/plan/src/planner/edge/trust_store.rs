@@ -1,7 +1,7 @@
 //! Trust stores for mutual TLS.
 
 use sluice_model::{
-    Digest,
+    Digest, codes,
     domain::trust_store_matches,
     level,
     trust_store::{CHAIN_AUTHORITIES_MAX, STORE, STORE_AND_CLIENT, has_s3_uri},
@@ -14,13 +14,13 @@ use sluice_x509::{TrustBundle, describe, incomplete_chains};
 
 use super::{
     pem::{PemFields, non_empty},
-    protection::{lost_revocations, warning},
+    protection::lost_revocations,
 };
 use crate::{
     StateView,
     command::level::level_fits,
     document::read,
-    error::AdminError,
+    error::{AdminError, warning},
     planner::{OperationPlan, Planner, checked, planned, put_row, row::row_of_document, seconds},
 };
 
@@ -67,7 +67,7 @@ impl Planner<'_> {
         // Stored as absent, so that it needs no newer feature level.
         if store.chain_source.take_if(|source| *source == STORE_AND_CLIENT).is_some() {
             let (message, hint) = (format!("after this change, {effect}"), format!("to reject them, {command}"));
-            return before?.chain_source.map(|_| warning("protection-removed", "chainSource", message, hint));
+            return before?.chain_source.map(|_| warning(codes::PROTECTION_REMOVED, "chainSource", message, hint));
         }
         let is_supported = level_fits(level::THIRD, self.view).is_ok();
         let gains_s3_uri = has_s3_uri(store) && !before.as_ref().is_some_and(has_s3_uri);
@@ -79,7 +79,7 @@ impl Planner<'_> {
         (gains_s3_uri && store.chain_source.is_none()).then(|| {
             let when = if is_supported { "" } else { " once the cluster has feature level 3" };
             warning(
-                "client-intermediates",
+                codes::CLIENT_INTERMEDIATES,
                 "chainSource",
                 format!("unlike on AWS, {effect}"),
                 format!("to reject them, {command}{when}"),

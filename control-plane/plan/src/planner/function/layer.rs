@@ -3,7 +3,7 @@
 //! A function refers to a layer's archive, not to its row. As on AWS, it therefore continues to work after the layer version is deleted.
 
 use sluice_model::{
-    AwsAccount,
+    AwsAccount, codes,
     function::{all_layers, version_number},
     ids::ACCOUNT_ID,
     layer::{LayerRef, mapped_layer},
@@ -21,8 +21,6 @@ use crate::{
     function_code::{archive_refs, unpacked_size},
     planner::{OperationPlan, Planner, checked, planned},
 };
-
-const NOT_MAPPED: &str = "layer-not-mapped";
 
 impl Planner<'_> {
     /// Creates or replaces a layer with all its versions.
@@ -101,7 +99,7 @@ fn select(view: &StateView, layer: &FunctionLayer, before: &Function) -> Result<
 
 /// Returns the error for a layer of another account that is not mapped to a local one.
 pub fn unmapped_layer(view: &StateView, arn: &str) -> Option<Diagnostic> {
-    find_version(view, arn).err().filter(|error| error.code == NOT_MAPPED)
+    find_version(view, arn).err().filter(|error| error.code == codes::LAYER_NOT_MAPPED.name())
 }
 
 /// Returns the archive digest of the local layer version that `arn` names or is mapped to.
@@ -117,7 +115,7 @@ fn find_version(view: &StateView, arn: &str) -> Result<String, Diagnostic> {
             "publish its content with `sluice layer publish NAME --zip-file FILE`, then run \
              `sluice account set --layer-mapping {unversioned}=NAME`"
         );
-        return Err(fault(NOT_MAPPED, "arn", message, hint));
+        return Err(fault(codes::LAYER_NOT_MAPPED.name(), "arn", message, hint));
     };
     let mut layer = read::by_id::<Layer>(view, local.name).unwrap_or_default();
     let number = local.version.or_else(|| newest_version(&layer));
@@ -125,7 +123,7 @@ fn find_version(view: &StateView, arn: &str) -> Result<String, Diagnostic> {
     code.map(|code| code.sha256).ok_or_else(|| {
         let origin = mapping.map(|_| format!(", to which {arn} is mapped,")).unwrap_or_default();
         let hint = format!("publish it with `sluice layer publish {} --zip-file FILE`", local.name);
-        fault("layer-missing", "arn", format!("the layer version {target}{origin} does not exist"), hint)
+        fault(codes::LAYER_MISSING.name(), "arn", format!("the layer version {target}{origin} does not exist"), hint)
     })
 }
 

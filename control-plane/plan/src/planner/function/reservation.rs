@@ -2,11 +2,10 @@
 //!
 //! A reservation that was stored below feature level 5 was chosen for one node. It retains that meaning until it is set again.
 
-use sluice_model::{Diagnostic, level};
+use sluice_model::{Diagnostic, codes, level};
 use sluice_proto::model::Function;
 
 pub(super) const FIELD: &str = "reservedConcurrentExecutions";
-const PER_NODE: &str = "function-concurrency-per-node";
 
 /// Sets `reservation_caps_queues`, in which a client may have requested that the same value be set again.
 pub(super) fn record_scope(function: &mut Function, before: Option<&Function>, cluster_level: u32) {
@@ -47,7 +46,7 @@ fn multiplied(function: &Function, work: &str, host_count: usize) -> Option<Diag
     let message = format!(
         "for {work}, the reserved concurrency of {reserved} applies to each of {host_count} data nodes, so {total} can run at once"
     );
-    (total > reserved).then(|| Diagnostic::warning(PER_NODE, FIELD, message))
+    (total > reserved).then(|| Diagnostic::warning(codes::FUNCTION_CONCURRENCY_PER_NODE, FIELD, message))
 }
 
 #[cfg(test)]

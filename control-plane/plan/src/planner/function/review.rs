@@ -8,6 +8,7 @@ use std::{
 use sluice_model::{
     Diagnostic, Severity,
     code::archive_key,
+    codes,
     function::{
         at_version,
         runtime::{Language, Runtime, architecture_mismatch, version_mismatch},
@@ -28,10 +29,6 @@ use crate::{
     planner::Tools,
 };
 
-/// Data nodes report this problem themselves, because they also know the function's own `PATH`. A node names only one function,
-/// which may be another owner's, so a team gets the result of the review too.
-const RUNTIME_MISSING: &str = "function-runtime-missing";
-const EXTENSION_UNSUPPORTED: &str = "function-extension-unsupported";
 const NODES_NAMED_MAX: usize = 3;
 const CACHED_LAYERS_MAX: usize = 10_000;
 
@@ -70,7 +67,10 @@ impl Tools {
     /// Returns a warning for each function in `view` that needs something which the data nodes do not provide.
     pub fn function_problems(&self, view: &StateView) -> Vec<Diagnostic> {
         let (hosts, mut problems) = (self.function_hosts.runtimes(), Vec::new());
-        let is_listed = |problem: &Diagnostic| problem.code != RUNTIME_MISSING || view.team().is_some();
+        // Data nodes report a missing runtime themselves, because they also know the function's own `PATH`. A node names only one
+        // function, which may be another owner's, so a team gets the result of the review too.
+        let is_listed =
+            |problem: &Diagnostic| problem.code != codes::FUNCTION_RUNTIME_MISSING.name() || view.team().is_some();
         for function in read::all::<Function>(view) {
             let found = self.review_function(view, &function, &hosts).into_iter();
             problems.extend(found.filter(is_listed).map(|mut problem| {
@@ -85,7 +85,10 @@ impl Tools {
     pub fn function_obstacles(&self, view: &StateView, name: &str) -> Vec<Diagnostic> {
         let Some(function) = read::by_id::<Function>(view, name) else { return Vec::new() };
         let mut found = self.review_version(view, &function, &self.function_hosts.runtimes());
-        found.retain(|warning| warning.code == RUNTIME_MISSING || warning.code == EXTENSION_UNSUPPORTED);
+        found.retain(|warning| {
+            warning.code == codes::FUNCTION_RUNTIME_MISSING.name()
+                || warning.code == codes::FUNCTION_EXTENSION_UNSUPPORTED.name()
+        });
         found.extend(self.function_hosts.warning().map(Diagnostic::from));
         found
     }
@@ -118,14 +121,19 @@ impl Tools {
         warnings
     }
 
-    fn review_version(&self, view: &StateView, function: &Function, hosts: &Hosts) -> Vec<Diagnostic> {
+    pub(in crate::planner) fn review_version(
+        &self,
+        view: &StateView,
+        function: &Function,
+        hosts: &Hosts,
+    ) -> Vec<Diagnostic> {
         let plain = function.environment.iter().flat_map(|environment| environment.variables.keys());
         let variables: Vec<_> = plain.chain(function.sealed_variables.keys()).collect();
         let mut warnings = on_hosts(hosts, |host| {
             let message = architecture_mismatch(function, &host.architecture)?;
             let hint = "compiled code will not load; build the function for the nodes' architecture, and set that one";
             Some(
-                Diagnostic::warning("function-architecture-mismatch", "lambdaSettings.architecture", message)
+                Diagnostic::warning(codes::FUNCTION_ARCHITECTURE_MISMATCH, "lambdaSettings.architecture", message)
                     .hint(hint),
             )
         });
@@ -143,7 +151,7 @@ impl Tools {
         warnings.extend(in_layer.or(adapter).map(|(at, cause)| {
             let hint = "remove it, and use a library: the AWS SDK for secrets and parameters, or Mangum or serverless-http \
                         for a web framework. A web server can also run behind an HTTP_PROXY integration";
-            Diagnostic::warning(EXTENSION_UNSUPPORTED, at, format!("{cause}, but Sluice runs no extensions"))
+            Diagnostic::warning(codes::FUNCTION_EXTENSION_UNSUPPORTED, at, format!("{cause}, but Sluice runs no extensions"))
                 .hint(hint)
         }));
         if let Some(settings) = &function.lambda_settings {
@@ -170,9 +178,11 @@ fn runtime_warning(function: &Function, host: &FunctionRuntimes) -> Option<Diagn
     };
     let default = host.defaults.iter().filter_map(|id| Runtime::from_id(id)).find(|one| one.language() == language);
     let warning = match default {
-        Some(used) => Diagnostic::warning("function-runtime-mismatch", "runtime", version_mismatch(function, used)?),
+        Some(used) => {
+            Diagnostic::warning(codes::FUNCTION_RUNTIME_MISMATCH, "runtime", version_mismatch(function, used)?)
+        }
         None => Diagnostic::warning(
-            RUNTIME_MISSING,
+            codes::FUNCTION_RUNTIME_MISSING,
             "runtime",
             format!("the function requests {requested} but finds no working `{}`", language.program()),
         ),

@@ -3,13 +3,14 @@
 use std::collections::BTreeMap;
 
 use sluice_model::{
+    codes,
     level::Leveled as _,
     protocol::Protocol,
     rollout::{self, ABORTED, PAUSED, PROMOTED, RUNNING, active, active_automatic, effective_policy},
 };
 use sluice_proto::{
     admin::{ControlRollout, RolloutAction, StartRollout},
-    model::{CanarySettings, Deployment, Diagnostic, Rollout, RolloutPolicy, Stage},
+    model::{CanarySettings, Deployment, Rollout, RolloutPolicy, Stage},
     raft::{AlarmState, RowChange, Table, alarm_state},
 };
 
@@ -23,7 +24,7 @@ use crate::{
         read::{self, Found},
         resource_kind::ResourceKind as _,
     },
-    error::{AdminError, Reason, fault},
+    error::{AdminError, Reason, fault, warning},
     planner::{OperationPlan, OperationResult, PENDING, Planner, canary_as_stage, checked, missing, planned, put_row},
     protocol::{check_stage, reject},
 };
@@ -250,7 +251,7 @@ impl Planner<'_> {
         stage.rollout.get_or_insert_default().delete_baseline = Some(true);
         let message =
             format!("deployment {} is deleted when the rollout on stage {} is promoted", key[1], stage_key[1]);
-        let warning = Diagnostic { severity: "warning".to_owned(), ..fault("deletion-deferred", "id", message, "") };
+        let warning = warning(codes::DELETION_DEFERRED, "id", message, "");
         let name = sluice_proto::model::Ref { kind: Deployment::KIND.into(), ids: key.to_vec() };
         let (rows, result) = (vec![self.replace_stage(&stage, version)?], OperationResult { name, document: None });
         Ok(Some(OperationPlan { rows, result, warnings: vec![warning] }))

@@ -1,5 +1,6 @@
 //! Plans changes to API keys. Values are encrypted and hashed here; only the response contains the plaintext.
 
+use sluice_model::codes;
 use sluice_proto::{
     model::{ApiKey, Diagnostic},
     raft::{KeyFields, KeyValidity, PutRow},
@@ -51,7 +52,8 @@ impl Planner<'_> {
         if key.enabled != Some(false) && key.expires_date.is_some_and(|date| date <= seconds(self.now_ms)) {
             let message = "the API key has expired, so requests with it are rejected";
             let hint = format!("extend it with `sluice key set {} --expires 90d`", key.id);
-            warnings.push(sluice_model::Diagnostic::warning("key-expired", "expiresDate", message).hint(hint).into());
+            warnings
+                .push(sluice_model::Diagnostic::warning(codes::KEY_EXPIRED, "expiresDate", message).hint(hint).into());
         }
         let rows = vec![put_row(key_row(self.view, &key, expected)?)];
         Ok(OperationPlan { warnings, ..planned(ApiKey { value: shown, ..without_secrets(key) }, rows) })
@@ -80,7 +82,7 @@ impl Planner<'_> {
         for previous in &key.previous_values {
             if self.tools.secrets.open(&key.id, previous.sealed_value())? == given {
                 let message = format!("a rotation has replaced this value; API key {} retains its new one", key.id);
-                let warning = sluice_model::Diagnostic::warning("key-rotated", "value", message);
+                let warning = sluice_model::Diagnostic::warning(codes::KEY_ROTATED, "value", message);
                 return Ok(Some(warning.hint("remove the value, or replace it with the current one").into()));
             }
         }

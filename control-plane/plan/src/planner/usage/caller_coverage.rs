@@ -7,6 +7,7 @@ use sluice_compile::Entry;
 use sluice_model::{
     Diagnostic,
     check::usage_plan::callers::{CallerRule, Verifier},
+    codes,
     protocol::{CONNECT, Protocol},
 };
 use sluice_proto::{
@@ -16,7 +17,6 @@ use sluice_proto::{
 
 use crate::{StateView, cache::compiler::uncached_entries, document::read};
 
-pub(super) const NO_IDENTITY: &str = "no-caller-identity";
 /// The most routes that a warning names.
 const NAMED_ROUTES_MAX: usize = 5;
 
@@ -67,7 +67,7 @@ pub(crate) fn coverage_warning(view: &StateView, stage: &Stage, entries: &[Entry
     let names = route_names(&routes);
     let message = format!("these routes have no identity for the stage's plans by caller, so {effect}: {names}");
     let hint = format!("give the routes the type of authorization that a plan needs, or {alternative}");
-    Some(Diagnostic::warning(NO_IDENTITY, "authorizationType", message).hint(hint))
+    Some(Diagnostic::warning(codes::NO_CALLER_IDENTITY, "authorizationType", message).hint(hint))
 }
 
 pub(super) fn route_names(routes: &RouteVerifiers) -> String {

@@ -1,18 +1,18 @@
 //! Checks a plan by caller against its stages: their other plans, their methods, and the data nodes that serve them.
 
-use sluice_model::{check::usage_plan::callers::CallerRule, level::FOURTH};
+use sluice_model::{check::usage_plan::callers::CallerRule, codes, level::FOURTH};
 use sluice_proto::{
     model::{ApiStage, Diagnostic, Stage, UsagePlan},
     raft::Table,
 };
 
 use super::{
-    caller_coverage::{NO_IDENTITY, caller_plans_of, route_names, route_verifiers},
+    caller_coverage::{caller_plans_of, route_names, route_verifiers},
     usage_plan::same,
 };
 use crate::{
     document::read,
-    error::{AdminError, fault},
+    error::{AdminError, warning},
     planner::Planner,
 };
 
@@ -94,6 +94,6 @@ impl Planner<'_> {
         let message =
             format!("these routes of stage {} have no identity {}, so {effect}: {names}", stage.stage, plan.per());
         let hint = format!("give the routes that type of authorization and deploy the API{alternative}");
-        Some(Diagnostic { severity: "warning".to_owned(), ..fault(NO_IDENTITY, at, message, hint) })
+        Some(warning(codes::NO_CALLER_IDENTITY, at, message, hint))
     }
 }

@@ -4,6 +4,7 @@ use std::collections::BTreeSet;
 
 use sluice_model::{
     check::usage_plan::{OVERDRAFT, allows_overdraft, is_route_key},
+    codes,
     level::FOURTH,
     protocol::Protocol,
 };
@@ -16,7 +17,7 @@ use super::usage_plan_key::shared_stage;
 use crate::{
     StateView,
     document::{read, resource_kind::row},
-    error::{AdminError, fault},
+    error::{AdminError, fault, warning},
     planner::{OperationPlan, Planner, check_id, checked, newly_closed, planned},
 };
 
@@ -110,7 +111,7 @@ impl Planner<'_> {
         }
         let keyless = |at: &str, message: String| {
             let hint = "set apiKeyRequired on the methods (`sluice route set`), then deploy the API";
-            Diagnostic { severity: "warning".to_owned(), ..fault("no-key-needed", at, message, hint) }
+            warning(codes::NO_KEY_NEEDED, at, message, hint)
         };
         if !served.needs_keys() {
             let message = format!(

@@ -2,7 +2,7 @@
 
 use std::collections::BTreeSet;
 
-use sluice_model::{limits::DIAGNOSTICS_MAX, owner::Owner};
+use sluice_model::{codes, limits::DIAGNOSTICS_MAX, owner::Owner};
 use sluice_policy::Policy;
 use sluice_proto::{model::Diagnostic, raft::Table};
 
@@ -10,9 +10,8 @@ use super::{
     all_holders, is_foreign, is_trusted, owner_of_caller,
     policies::{named_object, parse, rules, saved_policies},
 };
-use crate::{StateView, document::read, error::fault, team::rows::ObjectId};
+use crate::{StateView, document::read, error::warning, team::rows::ObjectId};
 
-const ADMITS_TEAM: &str = "policy-admits-team";
 const NAME_THE_TEAM: &str = "to admit only one team's callers, add a condition on sluice:CallerTeam";
 
 /// Returns warnings about the statements that `policies` add to the API or function `id`. `view` is the caller's, before the change.
@@ -39,7 +38,7 @@ pub fn caller_warnings<'a>(
         let statement = format!("statement {} of the policy", rule.number());
         if rule.is_open() {
             let message = format!("{statement} applies to the callers of every team");
-            warnings.push(warning(ADMITS_TEAM, "policy", message, NAME_THE_TEAM));
+            warnings.push(warning(codes::POLICY_ADMITS_TEAM, "policy", message, NAME_THE_TEAM));
         }
         for name in rule.names() {
             match (owner_of_caller(view, &name), named_object(&name)) {
@@ -47,7 +46,7 @@ pub fn caller_warnings<'a>(
                 (Some(owner), caller) => {
                     let callers = if caller.is_some() { name.as_str() } else { "callers" };
                     warnings.push(warning(
-                        ADMITS_TEAM,
+                        codes::POLICY_ADMITS_TEAM,
                         "policy",
                         format!("{statement} admits {callers} of {owner}"),
                         "",
@@ -60,7 +59,7 @@ pub fn caller_warnings<'a>(
                     );
                     let hint =
                         "to admit another team's caller, create it first, or add a condition on sluice:CallerTeam";
-                    warnings.push(warning("policy-caller-missing", "policy", message, hint));
+                    warnings.push(warning(codes::POLICY_CALLER_MISSING, "policy", message, hint));
                 }
                 (None, _) => {}
             }
@@ -90,7 +89,8 @@ pub fn unreviewed_callers(view: &StateView) -> Vec<sluice_model::Diagnostic> {
             let message = format!("statement {number} of the policy admits {caller} of {owner}, as before the upgrade");
             let hint =
                 "if that is intended, add a condition on sluice:CallerTeam to the statement; otherwise remove it";
-            let problem = sluice_model::Diagnostic::warning("policy-caller-unreviewed", holder.to_string(), message);
+            let problem =
+                sluice_model::Diagnostic::warning(codes::POLICY_CALLER_UNREVIEWED, holder.to_string(), message);
             problems.push(problem.hint(hint));
         }
     }
@@ -99,9 +99,10 @@ pub fn unreviewed_callers(view: &StateView) -> Vec<sluice_model::Diagnostic> {
 
 /// Returns the warning for a named caller that belongs to another team than the policy after a move.
 pub(super) fn moved(holder: &ObjectId, caller: &str, owner: &Owner) -> Diagnostic {
-    warning(ADMITS_TEAM, "", format!("the policy of {holder} still admits {caller}, which belongs to {owner}"), "")
-}
-
-fn warning(code: &str, at: &str, message: String, hint: &str) -> Diagnostic {
-    Diagnostic { severity: "warning".to_owned(), ..fault(code, at, message, hint) }
+    warning(
+        codes::POLICY_ADMITS_TEAM,
+        "",
+        format!("the policy of {holder} still admits {caller}, which belongs to {owner}"),
+        "",
+    )
 }

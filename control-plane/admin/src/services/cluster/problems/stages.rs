@@ -1,6 +1,6 @@
 //! Problems of deployed stages: failed automatic deployments, routes that cannot work, and unenforced settings.
 
-use sluice_model::{Diagnostic, Severity};
+use sluice_model::{Diagnostic, Severity, codes};
 use sluice_plan::{StateView, document::read, links, planner::StageReview};
 use sluice_proto::raft::Table;
 use sluice_state::View;
@@ -43,5 +43,5 @@ fn unenforced_plans(view: &StateView, api_id: &str, stage: &str, review: &StageR
     let plan = plans.iter().find(|id| read::plan(view, id).is_some_and(|found| found.document.per.is_none()))?;
     let message = format!("usage plan {plan} limits nothing here, because no route requires an API key");
     let hint = "set apiKeyRequired on the routes and deploy the API, or detach the stage with `sluice plan detach`";
-    Some(Diagnostic::warning("no-key-needed", "apiKeyRequired", message).hint(hint))
+    Some(Diagnostic::warning(codes::NO_KEY_NEEDED, "apiKeyRequired", message).hint(hint))
 }
