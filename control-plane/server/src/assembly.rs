@@ -83,6 +83,7 @@ pub(crate) async fn assemble(
     wiring.keep_telemetry(observer);
     if options.is_trial {
         services.disable_outside_calls();
+        services.retain_warnings();
     } else {
         wiring.run_rollouts(&services, &keepers, watch.webhook_sender(), &identity.node_id);
         wiring.watch_alarms(watch, &services);

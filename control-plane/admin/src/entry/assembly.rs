@@ -114,6 +114,11 @@ impl Services {
         crate::TopicClient(self.admin.outside_gate())
     }
 
+    /// Lists the harmful warnings of past changes among the problems. Only for a temporary node, because they are never removed.
+    pub fn retain_warnings(&self) {
+        self.admin.trial_warnings.enable();
+    }
+
     /// Makes every call of an outside service fail before it connects.
     pub fn disable_outside_calls(&self) {
         self.admin.outside.disable();
@@ -280,6 +285,7 @@ pub(crate) fn admin<R: Replica>(replica: R, soft_state: SoftState, settings: Adm
         outside: Arc::default(),
         metrics: Arc::default(),
         function_logs: Arc::default(),
+        trial_warnings: Arc::default(),
         stack_links: Arc::default(),
     }
 }

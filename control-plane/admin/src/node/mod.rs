@@ -8,3 +8,4 @@ pub(crate) mod replica;
 pub(crate) mod secrets;
 pub(crate) mod sessions;
 pub(crate) mod shared_pool;
+pub(crate) mod trial_warnings;

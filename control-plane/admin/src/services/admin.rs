@@ -15,7 +15,7 @@ use tonic::Response;
 
 use crate::{
     access::call::Call,
-    node::{replica::Replica, secrets::ClusterSecrets, sessions::Sessions},
+    node::{replica::Replica, secrets::ClusterSecrets, sessions::Sessions, trial_warnings::TrialWarnings},
     outside::{Gate, NodeGate, Outside, OutsideClient},
     proposal::{apply_lock::Turns, keyed_locks::KeyedLocks},
     services::{
@@ -45,6 +45,7 @@ pub(crate) struct Admin<R> {
     pub(crate) outside: Arc<Outside>,
     pub(crate) metrics: Arc<MetricsSource>,
     pub(crate) function_logs: Arc<LogSource>,
+    pub(crate) trial_warnings: Arc<TrialWarnings>,
     pub(crate) stack_links: Arc<OnceLock<StackLinkSource>>,
 }
 

@@ -76,6 +76,8 @@ struct Parsed {
     update: Option<Mode>,
     /// The API's name: the caller's or, in an AWS-compatible import, the file's title. `None` preserves the name of an existing API.
     name: Option<String>,
+    /// For an import through AWS's API, the warnings before they are adapted to AWS's.
+    native_warnings: Vec<Diagnostic>,
     /// Whether any warning fails the import, like AWS's `failonwarnings`.
     fail_on_warnings: bool,
     /// Present if the import follows AWS's behaviour.
@@ -171,6 +173,7 @@ pub(super) async fn import<R: Replica>(
         move |done: usize, total: usize| drop(replies.try_send(Ok(progress("uploaded", done as u64, total as u64))))
     };
     let done = commit_documents(&admin.replica, Some(admin.tools.clone()), call, request, how, plan, &uploaded).await?;
+    admin.trial_warnings.record_import(&parsed.api_id, &parsed.native_warnings);
     let result = match done {
         Done::Committed(ImportOutcome { result }, committed) => {
             ImportResult { revision: Some(admin.revision(committed.number)), ..result }
@@ -329,7 +332,16 @@ fn parse<T: Tables>(
     let (name, fail_on_warnings) = (start.name.filter(|name| !name.is_empty()), start.fail_on_warnings);
     if let Some(AwsImport { clone_from: Some(source), rest_api, .. }) = &aws {
         let contents = aws_import::cloned(&view, source, rest_api.clone().unwrap_or_default(), &api_id)?;
-        return Ok(Parsed { contents, warnings: Vec::new(), api_id, update, name, fail_on_warnings, aws });
+        return Ok(Parsed {
+            contents,
+            warnings: Vec::new(),
+            native_warnings: Vec::new(),
+            api_id,
+            update,
+            name,
+            fail_on_warnings,
+            aws,
+        });
     }
     let parameters = Parameters::new(values, read::aws_account(&view));
     let existing = read::find::<RestApi>(&view, std::slice::from_ref(&api_id));
@@ -361,7 +373,9 @@ fn parse<T: Tables>(
     references.redact(&mut warnings);
     // With a name, the import renames an existing API, as AWS does.
     let name = name.or_else(|| aws.as_ref().map(|_| contents.rest_api.name.clone()));
+    let mut native_warnings = Vec::new();
     if let Some(aws) = &aws {
+        native_warnings.clone_from(&warnings);
         if Protocol::from_api(&contents.rest_api) == Protocol::Rest {
             aws_import::read_documentation(&mut contents.rest_api, &text, aws);
         } else {
@@ -370,7 +384,7 @@ fn parse<T: Tables>(
         warnings =
             aws_import::warnings(warnings, || sluice_openapi::path_prefix(&text, &file_name, base_path, &parameters));
     }
-    Ok(Parsed { contents, warnings, api_id, update, name, fail_on_warnings, aws })
+    Ok(Parsed { contents, warnings, native_warnings, api_id, update, name, fail_on_warnings, aws })
 }
 
 /// Plans the import's row changes against the current state.

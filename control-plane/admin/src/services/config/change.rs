@@ -76,6 +76,9 @@ pub(crate) async fn change<R: Replica>(
     let done = done.map_err(|refused| refused.attempting(attempted::change(&operations)))?;
     match done {
         Done::Committed((results, diagnostics), committed) => {
+            if let Some(first) = results.first() {
+                admin.trial_warnings.record_change(&first.name, &diagnostics);
+            }
             let results = results.into_iter().map(|result| stored(result, committed)).collect();
             Ok(ChangeReply { revision: Some(admin.revision(committed.number)), results, diagnostics })
         }

@@ -81,6 +81,7 @@ fn detect<R: Replica>(admin: &Admin<R>, view: &View<R::Tables>) -> Vec<Diagnosti
     problems.extend(nodes::detect(admin, view));
     problems.extend(slow_links::detect(admin, view));
     problems.extend(admin.outside.problems());
+    problems.extend(admin.trial_warnings.list());
     problems
 }
 
