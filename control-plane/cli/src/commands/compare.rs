@@ -4,8 +4,10 @@
 //! `difference` compares the responses. Only `gateway` connects to anything, and only to the two gateways.
 
 mod difference;
+mod entry;
 mod files;
 mod gateway;
+mod log_format;
 mod noise;
 mod reader;
 mod record;
@@ -13,6 +15,7 @@ mod redact;
 mod replay;
 mod report;
 mod routes;
+mod rows;
 mod sample;
 mod scope;
 
@@ -34,6 +37,7 @@ use tokio::time::{MissedTickBehavior, interval};
 use self::{
     difference::Rules,
     gateway::Gateway,
+    log_format::LogFormat,
     record::{METHODS, host_of},
     redact::Redactor,
     replay::Replay,
@@ -154,7 +158,7 @@ impl Compare {
     }
 
     async fn compare(&self, session: &Session) -> Result<Exit, CliError> {
-        let (api, router) = self.load_stage(session).await?;
+        let (api, router, log_format) = self.load_stage(session).await?;
         let mut replay = self.replay(session, &api).await?;
         let mut scope = scope::domains(session, &api.id, &self.stage).await;
         replay.shares_domain = scope.iter().any(|(domain, _)| domain.eq_ignore_ascii_case(replay.old.authority.host()));
@@ -178,7 +182,7 @@ impl Compare {
                     Err(problem) => report.add_bad_line((file, position), problem),
                 }
             };
-            let result = files::open(path).and_then(|source| reader::read(source, &mut add));
+            let result = files::open(path).and_then(|source| reader::read(source, log_format.as_ref(), &mut add));
             result.map_err(|error| CliError::file(path, &error))?;
             let problem = || format!("Most lines of {} are bad, so the result is incomplete.", path.display());
             report.problem = (good_minus_bad < 0).then(problem).or(report.problem);
@@ -199,7 +203,7 @@ impl Compare {
         Ok(exit)
     }
 
-    async fn load_stage(&self, session: &Session) -> Result<(RestApi, Router), CliError> {
+    async fn load_stage(&self, session: &Session) -> Result<(RestApi, Router, Option<LogFormat>), CliError> {
         let (name, api_id) = (&self.api, session.id_of(&API, &self.api).await?);
         // The API's backends receive the requests and their secret headers.
         session.client.check_selected()?;
@@ -213,7 +217,8 @@ impl Compare {
                 if !stage.deployment_id.is_empty() =>
             {
                 let router = Router::new(&api, routes_of(session, &api_id, Some(stage.deployment_id.clone())).await?)?;
-                Ok((api, router))
+                let log_format = stage.access_log_settings.as_ref().and_then(|log| LogFormat::new(log.format()));
+                Ok((api, router, log_format))
             }
             _ => Err(CliError::not_found(format!(
                 "api {name} has no deployed stage {}; see `sluice stage list`",

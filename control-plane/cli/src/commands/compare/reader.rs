@@ -7,7 +7,12 @@ use std::{
 
 use regex::bytes::Regex;
 
-use super::record::{self, Columns, Parsed};
+use super::{
+    entry::{Columns, EntryParser},
+    log_format::LogFormat,
+    record::{Ending, Parsed},
+    rows,
+};
 
 const LINE_BYTES_MAX: usize = 256 * 1024;
 /// Longer JSON strings, such as the response bodies in a HAR file, are replaced with `null`.
@@ -25,7 +30,7 @@ static DOCUMENT: LazyLock<Regex> = LazyLock::new(|| {
         .expect("the pattern is valid")
 });
 
-/// The position of a record, counted from 1.
+/// The position of a record, counted from 1. Concatenated records share a position.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 pub(crate) enum Position {
     Line(u64),
@@ -33,35 +38,63 @@ pub(crate) enum Position {
 }
 
 /// Calls `emit` for each record of UTF-8 text, and for each line or entry that is not a record.
-pub(crate) fn read(mut source: impl Read, emit: &mut dyn FnMut(Position, Parsed)) -> io::Result<()> {
+pub(crate) fn read(
+    mut source: impl Read,
+    format: Option<&LogFormat>,
+    emit: &mut dyn FnMut(Position, Parsed),
+) -> io::Result<()> {
     let mut start = Vec::new();
     source.by_ref().take(DETECTION_BYTES).read_to_end(&mut start)?;
     let source = BufReader::new(start.as_slice().chain(source));
-    if DOCUMENT.is_match(&start) { read_documents(source, emit) } else { read_lines(source, emit) }
+    let parser = EntryParser { format };
+    let mut emit_all = |position, records: Vec<Parsed>| records.into_iter().for_each(|parsed| emit(position, parsed));
+    if DOCUMENT.is_match(&start) {
+        read_documents(source, parser, &mut emit_all)
+    } else {
+        read_lines(source, parser, &mut emit_all)
+    }
 }
 
-fn read_lines(source: impl BufRead, emit: &mut dyn FnMut(Position, Parsed)) -> io::Result<()> {
-    let mut lines = Lines { source, number: 0, follows_return: false };
-    let (mut bytes, mut columns) = (Vec::new(), None::<Columns>);
+fn read_lines(
+    source: impl BufRead,
+    parser: EntryParser<'_>,
+    emit: &mut dyn FnMut(Position, Vec<Parsed>),
+) -> io::Result<()> {
+    let mut lines = Lines { source, number: 0, follows_return: false, is_inside_line: false };
+    let mut bytes = Vec::new();
+    let mut columns = None::<Columns>;
     while lines.append(&mut bytes)? {
         let position = Position::Line(lines.number);
-        if columns.as_ref().is_some_and(Columns::has_messages) {
-            let is_in_quotes = |bytes: &[u8]| bytes.iter().fold(false, |inside, byte| inside ^ (*byte == b'"'));
-            let mut is_open = is_in_quotes(&bytes);
-            while is_open && bytes.len() <= LINE_BYTES_MAX {
-                let end = bytes.len();
-                is_open = lines.append(&mut bytes)? && !is_in_quotes(&bytes[end..]);
-            }
+        if let Some(columns) = columns.as_ref().filter(|columns| columns.has_messages()) {
+            lines.complete_row(&mut bytes, columns.delimiter)?;
         }
         let text = String::from_utf8_lossy(&bytes);
         // Concatenated files have a byte order mark each.
         let line = text.trim_start_matches('\u{feff}');
+        let is_logged = || parser.format.is_some_and(|format| format.parse(line, Ending::LineBreak).is_some());
         if bytes.len() > LINE_BYTES_MAX {
-            emit(position, Err("the line exceeds 256 KiB"));
+            if let Some(end) = parser.last_boundary(line).filter(|_| columns.is_none()) {
+                emit(position, parser.text(&line[..end], Ending::NextRecord));
+                // The last record continues in the unread part of the line, possibly within a character.
+                let cut_character = bytes.utf8_chunks().last().map(|chunk| chunk.invalid()).unwrap_or_default();
+                let rest = &line[end..];
+                bytes =
+                    [rest.strip_suffix(char::REPLACEMENT_CHARACTER).unwrap_or(rest).as_bytes(), cut_character].concat();
+                continue;
+            }
+            emit(position, vec![Err("the line exceeds 256 KiB")]);
+            while lines.is_inside_line {
+                lines.append(&mut Vec::new())?;
+            }
         } else if let Some(header) = Columns::parse(line) {
             columns = Some(header);
-        } else if !is_blank(line) {
-            emit(position, columns.as_ref().map_or_else(|| record::from_text(line), |columns| columns.record(line)));
+        } else if !is_blank(line) || is_logged() {
+            emit(
+                position,
+                columns
+                    .as_ref()
+                    .map_or_else(|| parser.text(line, Ending::LineBreak), |columns| parser.row(columns, line)),
+            );
         }
         bytes.clear();
     }
@@ -80,42 +113,73 @@ struct Lines<R> {
     source: R,
     number: u64,
     follows_return: bool,
+    /// Whether the last read stopped at the size limit.
+    is_inside_line: bool,
 }
 
 impl<R: BufRead> Lines<R> {
-    /// Appends the next line to `line`, which grows to one byte over the limit at most. Returns `false` at the end of the file.
+    /// Appends to `line` until a line ends, or `line` exceeds the limit. Returns `false` at the end of the file.
     fn append(&mut self, line: &mut Vec<u8>) -> io::Result<bool> {
-        if self.follows_return && self.source.fill_buf()?.starts_with(b"\n") {
-            self.source.consume(1);
+        if !self.is_inside_line {
+            if self.follows_return && self.source.fill_buf()?.starts_with(b"\n") {
+                self.source.consume(1);
+            }
+            if self.source.fill_buf()?.is_empty() {
+                return Ok(false);
+            }
+            self.number += 1;
         }
-        if self.source.fill_buf()?.is_empty() {
-            return Ok(false);
-        }
-        self.number += 1;
-        loop {
+        self.is_inside_line = true;
+        while self.is_inside_line && line.len() <= LINE_BYTES_MAX {
             let chunk = self.source.fill_buf()?;
+            let chunk = &chunk[..chunk.len().min(LINE_BYTES_MAX + 1 - line.len())];
             let end = chunk.iter().position(|byte| matches!(byte, b'\n' | b'\r'));
             let length = end.unwrap_or(chunk.len());
-            line.extend_from_slice(&chunk[..length.min((LINE_BYTES_MAX + 1).saturating_sub(line.len()))]);
+            line.extend_from_slice(&chunk[..length]);
             self.follows_return = end.is_some_and(|end| chunk[end] == b'\r');
             self.source.consume(length + usize::from(end.is_some()));
-            if end.is_some() || length == 0 {
-                return Ok(true);
-            }
+            self.is_inside_line = end.is_none() && length > 0;
         }
+        Ok(true)
+    }
+
+    /// Appends lines while `row` ends inside a quoted cell.
+    fn complete_row(&mut self, row: &mut Vec<u8>, delimiter: u8) -> io::Result<()> {
+        let mut last_line = String::from_utf8_lossy(row).into_owned();
+        while row.len() <= LINE_BYTES_MAX && rows::is_incomplete(&last_line, delimiter) {
+            row.push(b'\n');
+            let start = row.len();
+            if !self.append(row)? {
+                break;
+            }
+            // Reopening the cell avoids parsing the earlier lines again.
+            last_line = format!("\"{}", String::from_utf8_lossy(&row[start..]));
+        }
+        Ok(())
     }
 }
 
-fn read_documents(source: impl BufRead, emit: &mut dyn FnMut(Position, Parsed)) -> io::Result<()> {
-    let (mut splitter, mut number) = (Splitter::default(), 0);
+fn read_documents(
+    source: impl BufRead,
+    parser: EntryParser<'_>,
+    emit: &mut dyn FnMut(Position, Vec<Parsed>),
+) -> io::Result<()> {
+    let mut splitter = Splitter::default();
+    let mut number = 0;
     for byte in source.bytes().chain([Ok(b'\n')]) {
-        if let Some(parsed) = splitter.push(byte?) {
-            number += 1;
-            emit(Position::Entry(number), parsed);
-        }
+        let records = match splitter.push(byte?) {
+            None => continue,
+            Some(Err(problem)) => vec![Err(problem)],
+            Some(Ok(object)) if object.starts_with('{') => parser.text(&object, Ending::LineBreak),
+            Some(Ok(other)) => {
+                serde_json::from_str(&other).map_or_else(|_| vec![Err("invalid JSON")], |value| parser.json(&value))
+            }
+        };
+        number += 1;
+        emit(Position::Entry(number), records);
     }
     if splitter.depth > 0 {
-        emit(Position::Entry(number + 1), Err("the JSON is incomplete"));
+        emit(Position::Entry(number + 1), vec![Err("the JSON is incomplete")]);
     }
     Ok(())
 }
@@ -137,7 +201,7 @@ struct Splitter {
 
 impl Splitter {
     /// Consumes a byte, and returns the entry that it completes.
-    fn push(&mut self, byte: u8) -> Option<Parsed> {
+    fn push(&mut self, byte: u8) -> Option<Result<String, &'static str>> {
         if let Some(start) = self.string_start {
             self.push_in_string(start, byte);
             return None;
@@ -193,17 +257,13 @@ impl Splitter {
         self.is_escaped = byte == b'\\' && !self.is_escaped;
     }
 
-    fn finish(&mut self) -> Option<Parsed> {
+    fn finish(&mut self) -> Option<Result<String, &'static str>> {
         let entry = std::mem::take(&mut self.entry);
         if std::mem::take(&mut self.is_too_large) {
             return Some(Err("the entry exceeds 3 MiB"));
         }
         let text = String::from_utf8_lossy(&entry);
-        let parse = || serde_json::from_str(&text).map_or(Err("invalid JSON"), |value| record::from_json(&value));
-        match text.trim_start_matches('\u{feff}') {
-            "" => None,
-            object if object.starts_with('{') => Some(record::from_text(object)),
-            _ => Some(parse()),
-        }
+        let text = text.trim_start_matches('\u{feff}');
+        (!text.is_empty()).then(|| Ok(text.to_owned()))
     }
 }

@@ -1,8 +1,6 @@
-//! Parses one line of an access log or URL list, or one entry of a HAR file or CloudWatch export.
+//! Builds the record of a request from the values in a file.
 //!
 //! A target never contains a host, and an error never quotes the input, which may contain credentials.
-
-use std::sync::LazyLock;
 
 use percent_encoding::{AsciiSet, CONTROLS, utf8_percent_encode};
 use regex::Regex;
@@ -21,23 +19,18 @@ const HAR_HEADERS: [&str; 6] = [
 ];
 const TARGET_BYTES_MAX: usize = 16 * 1024;
 const ESCAPED: &AsciiSet = &CONTROLS.add(b' ').add(b'"').add(b'<').add(b'>').add(b'`');
-const METHOD_FIELDS: &[&str] = &["httpmethod", "method", "requestmethod"];
-const TARGET_FIELDS: &[&str] = &["path", "requestpath", "rawpath", "url", "uri"];
-const ROUTE_FIELDS: &[&str] = &["routekey", "resourcepath"];
-const MESSAGE_FIELDS: &[&str] = &["@message", "message"];
-const NO_REQUEST: &str = "expected an access log line (JSON, CLF, CSV or XML), a URL or a path";
+pub(super) const METHOD_FIELDS: &[&str] = &["httpmethod", "method", "requestmethod"];
+pub(super) const TARGET_FIELDS: &[&str] = &["path", "requestpath", "rawpath", "url", "uri"];
+pub(super) const ROUTE_FIELDS: &[&str] = &["routekey", "resourcepath"];
+/// The limit for the name of a nested JSON object, which is copied for each of its fields.
+const PREFIX_BYTES_MAX: usize = 128;
+pub(super) const NO_TARGET: &str = "no path or route; log $context.path";
+pub(super) const AMBIGUOUS_PATH: &str =
+    "nothing separates the path from the next record; end the access log format with a line break";
 
-fn regex(pattern: &str) -> Regex {
+pub(super) fn regex(pattern: &str) -> Regex {
     Regex::new(pattern).expect("the pattern is valid")
 }
-
-/// The time that an export to S3 puts before each message, and the log stream that `aws logs tail` adds.
-static TIMESTAMP: LazyLock<Regex> =
-    LazyLock::new(|| regex(r"^[0-9]{4}-[0-9-]{5}T[0-9:.+Z-]+[ \t]+(?:[0-9a-f]{32} |[0-9a-z]{10}_[!-~]+ )?"));
-static REQUEST_LINE: LazyLock<Regex> = LazyLock::new(|| regex(r#""([A-Z]+) ([^"]+) HTTP/[0-9.]+" *([0-9]{3})?"#));
-/// AWS logs a missing value as `-`, even where the format has no quotes.
-static BARE_HYPHEN: LazyLock<Regex> = LazyLock::new(|| regex(r#""\s*:\s*-\s*([,}])"#));
-static XML_ELEMENT: LazyLock<Regex> = LazyLock::new(|| regex("<([A-Za-z_]+)>([^<]*)</"));
 
 /// A request as a file describes it. It has a target, a route or both.
 #[derive(Debug, Default)]
@@ -61,138 +54,49 @@ pub(crate) struct Record {
 
 pub(crate) type Parsed = Result<Record, &'static str>;
 
-/// The header row of a CSV file.
-pub(crate) struct Columns {
-    delimiter: char,
-    names: Vec<String>,
-}
+/// A name in the spelling of [`field_name`], and its value.
+pub(super) type Field = (String, String);
 
-impl Columns {
-    /// Recognizes a header row by the name of a column with a path, a route or a message.
-    pub(crate) fn parse(line: &str) -> Option<Self> {
-        if line.contains(['/', '{']) {
-            return None;
-        }
-        let delimiter = delimiter(line);
-        let names: Vec<_> = cells(line, delimiter).iter().map(|name| field_name(name)).collect();
-        let known = [TARGET_FIELDS, ROUTE_FIELDS, MESSAGE_FIELDS].concat();
-        names.iter().any(|name| known.contains(&name.as_str())).then_some(Self { delimiter, names })
-    }
-
-    /// Returns whether a column has whole log messages, which may contain line breaks.
-    pub(crate) fn has_messages(&self) -> bool {
-        self.names.iter().any(|name| MESSAGE_FIELDS.contains(&name.as_str()))
-    }
-
-    pub(crate) fn record(&self, line: &str) -> Parsed {
-        let values: Vec<_> = cells(line, self.delimiter).into_iter().map(Value::String).collect();
-        if values.iter().skip(self.names.len()).any(|value| value != "") {
-            return Err("the row has more cells than the header");
-        }
-        from_fields(self.names.iter().map(String::as_str).zip(&values))
-    }
-}
-
-fn delimiter(line: &str) -> char {
-    ['|', '\t', ';', ','].into_iter().max_by_key(|delimiter| line.matches(*delimiter).count()).unwrap_or(',')
-}
-
-/// Splits a row. The `csv` crate builds its tables for each reader, which is too slow for every line.
-fn cells(line: &str, delimiter: char) -> Vec<String> {
-    let mut is_quoted = false;
-    let is_end = |c: char| {
-        is_quoted ^= c == '"';
-        c == delimiter && !is_quoted
-    };
-    let unquote = |cell: &str| match cell.strip_prefix('"').and_then(|cell| cell.strip_suffix('"')) {
-        Some(quoted) => quoted.replace("\"\"", "\""),
-        None => cell.to_owned(),
-    };
-    line.split(is_end).map(str::trim).map(unquote).collect()
+/// The text that follows a record.
+#[derive(Clone, Copy, PartialEq, Eq)]
+pub(super) enum Ending {
+    LineBreak,
+    /// Another record, whose first values may be attached to this one.
+    NextRecord,
 }
 
 /// Reduces `httpMethod`, `HTTP method` and `$context.http_method` to one spelling.
-fn field_name(name: &str) -> String {
-    let kept = name.trim_start_matches("$context.").chars().filter(|c| c.is_ascii_alphanumeric() || *c == '@');
-    kept.map(|c| c.to_ascii_lowercase()).collect()
+pub(super) fn field_name(name: &str) -> String {
+    let name = name.trim_start_matches('$').trim_start_matches("context.");
+    name.chars().filter(|c| c.is_ascii_alphanumeric() || *c == '@').map(|c| c.to_ascii_lowercase()).collect()
 }
 
-/// Parses a line that is not a row under a CSV header.
-pub(crate) fn from_text(line: &str) -> Parsed {
-    let line = line.trim();
-    let line = &line[TIMESTAMP.find(line).map_or(0, |prefix| prefix.end())..];
-    if line.starts_with('{') {
-        let parsed = serde_json::from_str(line);
-        let parsed = parsed.or_else(|_| serde_json::from_str(&BARE_HYPHEN.replace_all(line, "\":null$1")));
-        return from_json(&parsed.map_err(|_| "invalid JSON")?);
-    }
-    if line.starts_with('<') {
-        let elements = XML_ELEMENT.captures_iter(line).map(|found| (found[1].to_owned(), Value::from(&found[2])));
-        return from_json(&elements.collect());
-    }
-    let (method, rest) = match line.split_once([' ', '\t']) {
-        Some((method, rest)) if is_method(method) => (method, rest.trim_start()),
-        _ => ("GET", line),
-    };
-    if is_target(rest) {
-        let target = rest.rsplit_once(" HTTP/").map_or(rest, |(target, _)| target);
-        return build(Some(method), Some(target), None, None);
-    }
-    if let Some(found) = REQUEST_LINE.captures(line) {
-        return from_unnamed(&found[1], &[&found[2]], found.get(3).map(|status| status.as_str()));
-    }
-    let cells = cells(line, delimiter(line));
-    let cells: Vec<_> = cells.iter().map(String::as_str).collect();
-    match cells[..] {
-        [target] if is_target(target) => build(None, Some(target), None, None),
-        _ => {
-            let start = cells.iter().position(|cell| is_method(cell)).ok_or(NO_REQUEST)?;
-            let status = cells.iter().skip_while(|cell| !cell.starts_with("HTTP/")).nth(1);
-            from_unnamed(cells[start], &cells[start + 1..], status.copied())
+/// Returns the fields of a JSON object. A nested field is named by its path, as in Logs Insights.
+pub(super) fn flatten(object: &Value) -> Vec<Field> {
+    let mut fields = Vec::new();
+    let mut pending = vec![(String::new(), object)];
+    while let Some((prefix, object)) = pending.pop() {
+        for (name, value) in object.as_object().into_iter().flatten() {
+            let name = format!("{prefix}{name}");
+            match value {
+                Value::Object(_) if name.len() < PREFIX_BYTES_MAX => pending.push((name + ".", value)),
+                Value::String(text) => fields.push((field_name(&name), text.clone())),
+                Value::Number(number) => fields.push((field_name(&name), number.to_string())),
+                _ => fields.push((field_name(&name), "-".to_owned())),
+            }
         }
     }
+    fields
 }
 
-/// Parses a log event, an access log object, a row of Logs Insights or a HAR entry.
-pub(crate) fn from_json(value: &Value) -> Parsed {
-    match value {
-        Value::String(line) => from_text(line),
-        Value::Array(row) => from_fields(row.iter().filter_map(|cell| Some((cell["field"].as_str()?, &cell["value"])))),
-        Value::Object(_) if value["request"]["url"].is_string() => from_har(&value["request"], &value["response"]),
-        Value::Object(fields) => from_fields(fields.iter().map(|(name, value)| (name.as_str(), value))),
-        _ => Err(NO_REQUEST),
-    }
+pub(super) fn from_fields(fields: &[Field]) -> Parsed {
+    let field = |name: &str| fields.iter().find(|(known, _)| known == name).map(|(_, value)| value.trim());
+    let text = |names: &[&str]| names.iter().filter_map(|name| field(name)).find(|text| !matches!(*text, "" | "-"));
+    let route = text(ROUTE_FIELDS).or_else(|| field("routekey").filter(|key| *key == "-"));
+    build(text(METHOD_FIELDS), text(TARGET_FIELDS), route, field("status").or_else(|| field("statuscode")))
 }
 
-fn from_fields<'a>(fields: impl Iterator<Item = (&'a str, &'a Value)>) -> Parsed {
-    let fields: Vec<_> = fields.map(|(name, value)| (field_name(name), value)).collect();
-    let field = |name: &str| fields.iter().find(|(known, _)| known == name).map(|(_, value)| *value);
-    let text = |names: &[&str]| {
-        names.iter().filter_map(|name| Some(field(name)?.as_str()?.trim())).find(|text| !matches!(*text, "" | "-"))
-    };
-    let no_route = field("routekey").and_then(Value::as_str).filter(|key| *key == "-");
-    let (target, route) = (text(TARGET_FIELDS), text(ROUTE_FIELDS).or(no_route));
-    // An access log's own `message` is an error text.
-    match field("@message").or_else(|| field("message").filter(|_| target.or(route).is_none())) {
-        Some(message) => from_json(message),
-        None => {
-            let status = field("status").or_else(|| field("statuscode")).map(Value::to_string);
-            build(text(METHOD_FIELDS), target, route, status.as_deref().map(|status| status.trim_matches('"')))
-        }
-    }
-}
-
-/// Builds a record from the values after the method in a format without field names.
-fn from_unnamed(method: &str, values: &[&str], status: Option<&str>) -> Parsed {
-    let is_key = |text: &&str| matches!(*text, "$default" | "-") || split_route_key(text).is_some();
-    let values = values.iter().copied().take_while(|text| is_key(text) || is_target(text));
-    let (keys, mut paths): (Vec<_>, Vec<_>) = values.partition(is_key);
-    // Of two paths, the resource path is the template, or else the shorter one, which lacks the stage.
-    paths.sort_by_key(|path| (is_template(path), std::cmp::Reverse(path.len())));
-    build(Some(method), paths.first().copied(), keys.first().or(paths.get(1)).copied(), status)
-}
-
-fn from_har(request: &Value, response: &Value) -> Parsed {
+pub(super) fn from_har(request: &Value, response: &Value) -> Parsed {
     let mut record = build(request["method"].as_str(), request["url"].as_str(), None, None)?;
     record.succeeded = matches!(response["status"].as_u64(), Some(200..400));
     for header in request["headers"].as_array().into_iter().flatten() {
@@ -217,9 +121,9 @@ fn from_har(request: &Value, response: &Value) -> Parsed {
     Ok(record)
 }
 
-fn build(method: Option<&str>, target: Option<&str>, route: Option<&str>, status: Option<&str>) -> Parsed {
+pub(super) fn build(method: Option<&str>, target: Option<&str>, route: Option<&str>, status: Option<&str>) -> Parsed {
     if target.or(route).is_none() {
-        return Err("no path or route; log $context.path");
+        return Err(NO_TARGET);
     }
     let method = method.or_else(|| Some(split_route_key(route?)?.0).filter(|method| *method != "ANY"));
     let method = method.or(route.or(status).is_none().then_some("GET")).ok_or("no method; log $context.httpMethod")?;
@@ -264,11 +168,11 @@ pub(crate) fn origin_form(target: &str) -> Result<String, &'static str> {
     Ok(format!("/{}", utf8_percent_encode(rest, ESCAPED)))
 }
 
-fn is_method(text: &str) -> bool {
+pub(super) fn is_method(text: &str) -> bool {
     METHODS.iter().any(|method| method.eq_ignore_ascii_case(text))
 }
 
-fn is_target(text: &str) -> bool {
+pub(super) fn is_target(text: &str) -> bool {
     let starts_with = |prefix: &str| text.get(..prefix.len()).is_some_and(|start| start.eq_ignore_ascii_case(prefix));
     ["/", "http://", "https://"].into_iter().any(starts_with)
 }
