@@ -100,6 +100,7 @@ const EVERYONE: &[Role] = &Role::ALL;
 /// Every method that a node serves.
 pub const METHODS: &[Method] = &[
     row("/sluice.admin.v1.Config/Change", DEPLOYER, MethodRouting::Leader, CONTENT),
+    row("/sluice.admin.v1.Changes/Preview", DEPLOYER, MethodRouting::Leader, CONTENT),
     row("/sluice.admin.v1.Config/Get", VIEWER, MethodRouting::Local, SMALL),
     row("/sluice.admin.v1.Config/List", VIEWER, MethodRouting::Local, SMALL),
     row("/sluice.admin.v1.Config/Apply", DEPLOYER, MethodRouting::Leader, CONTENT),

@@ -6,7 +6,7 @@
 use sluice_proto::raft::Table;
 
 use crate::{
-    level::{FIRST, FOURTH, SECOND, THIRD},
+    level::{FIFTH, FIRST, FOURTH, SECOND, THIRD},
     table::{ChangeRule, OnRestore, TableDescriptor, Visibility, table},
 };
 
@@ -277,6 +277,12 @@ macro_rules! with_kinds {
                 key: [policy_name], id: Client, name: policy_name, indexed: false,
                 read_only: ["policyName", "lastUpdatedTime"],
             }
+            MigrationRecord {
+                table: MigrationRecord, check: migration_record::check, put: put_migration_record,
+                levels: [],
+                key: [id], id: Client, name: object, indexed: false,
+                read_only: ["id", "object"],
+            }
             DomainName {
                 table: DomainName, check: domain::check, put: put_domain_name,
                 levels: [],
@@ -427,6 +433,8 @@ tables! {
     LogGroup: table("log group", SECOND, Some(1), Visibility::Never, ChangeRule::Plain, OnRestore::Replaced),
     LogResourcePolicy:
         table("log resource policy", THIRD, Some(1), Visibility::Never, ChangeRule::Plain, OnRestore::Replaced),
+    MigrationRecord:
+        table("migration record", FIFTH, Some(1), Visibility::Never, ChangeRule::Plain, OnRestore::Replaced),
     Layer: table("layer", THIRD, Some(1), Visibility::Never, ChangeRule::Plain, OnRestore::Replaced).owned_as("Layer"),
     // A restore must not bring deleted events back.
     LogDeletion:

@@ -131,7 +131,7 @@ declare! {
     without_secrets: {
         RestApi Resource Model RequestValidator Authorizer GatewayResponse DocumentationVersion Route Deployment UsagePlan
         UsagePlanKey Team VpcLink Layer IamPolicy IamUser IamRole PortalSubscription LogGroup LogResourcePolicy DomainName
-        TrustStore WebAcl IpSet RegexPatternSet RuleGroup
+        TrustStore WebAcl IpSet RegexPatternSet RuleGroup MigrationRecord
     }
 }
 

@@ -66,7 +66,7 @@ pub const fn rule(table: Table) -> OwnershipRule {
         Table::PortalSubscription => Child(Table::Portal, 0),
         Table::StackRecord => Child(Table::Stack, 0),
         Table::TeamLoggingRole => Hidden,
-        Table::Team | Table::Owned | Table::CodeArchive => Special,
+        Table::Team | Table::Owned | Table::CodeArchive | Table::MigrationRecord => Special,
         // No call reads these by digest.
         Table::Content | Table::Part | Table::CodeChunk => Common,
         Table::Account | Table::Setting | Table::InitialDefault | Table::LogDeletion | Table::AlarmsJudged => Common,
@@ -156,7 +156,8 @@ mod tests {
 
     #[test]
     fn every_document_kind_has_an_owner_with_a_single_id() {
-        for table in DOCUMENT_TABLES.iter().filter(|table| !matches!(table, Table::Account | Table::Team)) {
+        let is_object = |table: &&Table| !matches!(table, Table::Account | Table::Team | Table::MigrationRecord);
+        for table in DOCUMENT_TABLES.iter().filter(is_object) {
             let (owner, _) = owning_object(*table, &["id"]).unwrap_or_else(|| panic!("{table:?} has no owner"));
             assert_eq!(describe(owner).key_len, Some(1), "{table:?}");
             assert_eq!(kind_name(owner).and_then(table_of_kind), Some(owner), "{table:?}");

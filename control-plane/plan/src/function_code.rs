@@ -7,9 +7,14 @@ use std::{
 
 use base64::{Engine as _, engine::general_purpose::STANDARD};
 use sha2::{Digest as _, Sha256};
-use sluice_model::{code::archive_key, function::has_qualifiers, limits::FUNCTION_ZIP_BYTES_MAX};
+use sluice_model::{
+    code::archive_key,
+    function::{all_layers, has_qualifiers},
+    limits::FUNCTION_ZIP_BYTES_MAX,
+};
 use sluice_proto::{
-    model::{Diagnostic, Function, FunctionCode},
+    admin::{Operation, operation},
+    model::{Diagnostic, Function, FunctionCode, document},
     raft::{CodeArchive, PutRow, RowRef, Table},
 };
 
@@ -118,6 +123,25 @@ pub(crate) fn with_inline_code(view: &StateView, mut function: Function) -> Func
         function.code = Some(inline);
     }
     function
+}
+
+/// Returns rows that stand in for the archives which `operations` name and `view` lacks, for the preview of a change.
+pub fn missing_archive_rows(view: &StateView, operations: &[Operation]) -> Vec<PutRow> {
+    let mut archives: Vec<&FunctionCode> = Vec::new();
+    for operation in operations {
+        let Some(operation::Kind::Put(put)) = &operation.kind else { continue };
+        match put.document.as_ref().and_then(|document| document.kind.as_ref()) {
+            Some(document::Kind::Function(function)) => {
+                archives.extend(&function.code);
+                archives.extend(function.versions.values().flat_map(|version| &version.code));
+                archives.extend(all_layers(function).flat_map(|layer| &layer.code));
+            }
+            Some(document::Kind::Layer(layer)) => archives.extend(layer.versions.values().flat_map(|one| &one.code)),
+            _ => {}
+        }
+    }
+    archives.retain(|code| archive_key(&code.sha256).is_some_and(|key| find_archive(view, &key).is_none()));
+    placeholder_rows(&archives.into_iter().map(|code| (code.sha256.clone(), code.size)).collect())
 }
 
 /// Returns rows that stand in for the archives which the caller of a dry run has not uploaded.

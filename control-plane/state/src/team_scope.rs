@@ -224,6 +224,7 @@ impl<'a> TeamFilter<'a> {
                 let table = TABLES.iter().find(|table| describe(**table).owned_as == Some(kind.as_str()));
                 table.map_or(kind == "Apply", |table| View(self.base).ownership(*table, id).team == self.team)
             }
+            (Table::MigrationRecord, [id]) => View(self.base).owns_migration_record(&Owner::from_name(self.team), id),
             (Table::CodeArchive, [digest]) => self.has_code(digest),
             (table, key) => match owning_object(table, key) {
                 Some((table, id)) => self.can_use(table, id),

@@ -122,6 +122,7 @@ def rejected_writes(inventory):
     operations += [{"put": {"document": {"team": {"name": name, "allowRelay": True}}}} for name in ["bank", "lab", "new"]]
     operations.append({"put": {"document": {"account": {"redactedNames": ["changed"]}}}})
     for operation in operations:
+        yield "Changes/Preview", {"operations": [operation]}
         yield "Config/Change", {"operations": [operation]}
     definition = {"chunk": encode(json.dumps({"openapi": "3.0.1", "info": {"title": "pets", "version": "1"}, "paths": {}}))}
     for mode in ["merge", "overwrite"]:

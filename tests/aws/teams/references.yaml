@@ -103,6 +103,7 @@ documents:
     value: http_method authorization_type authorization_scopes operation_name request_parameters method_responses empty_maps
   MethodResponse: { part: response_models, value: status_code response_parameters }
   MethodSetting: { value: logging_level unauthorized_cache_control_header_strategy }
+  MigrationRecord: { inert: object, value: id source digests }
   Model: { part: api_id, value: id name description schema content_type }
   MutualTlsAuthentication: { reference: truststore_uri, part: truststore_version }
   ParameterMappings: { value: mappings }

@@ -92,6 +92,7 @@ def teams(tmp_path_factory):
             nodes.cli("operator", "create", f"{team}-ci", "--role", "deployer", "--team", team, "--token-file-out", directory / team)
             members[team] = AdminClient(nodes, directory / team, admin.methods)
         api_id, stack_key = create_objects(nodes, admin, backend, provider)
+        members["bank"].ok("Config/Change", {"operations": [{"put": {"document": {"migrationRecord": {"object": f"RestApi {api_id}"}}}}]})
 
         def send(path, status):
             response = request(f"{gateway}/prod/{path}", headers={"Host": f"{api_id}.execute-api.localhost", "x-api-key": API_KEY})

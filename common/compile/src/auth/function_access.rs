@@ -21,7 +21,7 @@ use crate::{
 const ACTION: &str = "lambda:InvokeFunction";
 const SERVICE: &str = "apigateway.amazonaws.com";
 /// The suffix of the `credentials` ARN that means "invoke with the caller's credentials" on AWS.
-const CALLER_CREDENTIALS: &str = ":iam::*:user/*";
+pub(crate) const CALLER_CREDENTIALS: &str = ":iam::*:user/*";
 /// The execution log message for a denied invocation, as AWS words it.
 const INVALID_PERMISSIONS: &str = "Invalid permissions on Lambda function";
 

@@ -74,6 +74,7 @@ const EXPECTED: &[(&str, &[&str])] = &[
         "deployer admin",
         &[
             "admin.v1.Config/Change",
+            "admin.v1.Changes/Preview",
             "admin.v1.Config/Apply",
             "admin.v1.Apis/Import",
             "admin.v1.Apis/TestMethod",
@@ -196,6 +197,7 @@ const LARGE: &[(&str, usize)] = &[
     ("/sluice.admin.v1.Apis/TestMethod", 1024 * 1024),
     ("/sluice.admin.v1.Config/Apply", 64 * 1024 * 1024 + 64 * 1024),
     ("/sluice.admin.v1.Config/Change", 64 * 1024 * 1024 + 64 * 1024),
+    ("/sluice.admin.v1.Changes/Preview", 64 * 1024 * 1024 + 64 * 1024),
     ("/sluice.admin.v1.Config/DryRun", 64 * 1024 * 1024 + 64 * 1024),
     ("/sluice.admin.v1.Console/RenderTemplate", 1024 * 1024),
     ("/sluice.admin.v1.Fleet/Wait", 1024 * 1024),

@@ -21,6 +21,7 @@ pub mod integration;
 pub mod layer;
 pub mod log_group;
 pub mod method;
+mod migration_record;
 pub mod model;
 pub mod portal;
 pub mod request_validator;

@@ -94,7 +94,7 @@ impl Permission {
 fn resource(path: &str, message: Option<&[u8]>) -> Resource {
     let method = path.strip_prefix("/sluice.admin.v1.").and_then(|method| method.split_once('/'));
     let kinds: &[Kind] = match method {
-        Some(("Config", method)) => {
+        Some(("Config" | "Changes", method)) => {
             return message
                 .and_then(|message| config_kinds(method, message))
                 .map_or(Resource::AllKinds, Resource::Kinds);
@@ -116,7 +116,7 @@ fn resource(path: &str, message: Option<&[u8]>) -> Resource {
 /// Returns the kinds that a `Config` message names, or `None` if it may concern any kind.
 fn config_kinds(method: &str, message: &[u8]) -> Option<BTreeSet<Kind>> {
     match method {
-        "Change" => ChangeRequest::decode(message).ok()?.operations.iter().map(operation_kind).collect(),
+        "Change" | "Preview" => ChangeRequest::decode(message).ok()?.operations.iter().map(operation_kind).collect(),
         "Get" => Some([GetRequest::decode(message).ok()?.r#ref?.kind()].into()),
         "List" => Some([ListRequest::decode(message).ok()?.kind()].into()),
         _ => None,

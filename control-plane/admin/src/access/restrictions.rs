@@ -22,6 +22,7 @@ const MEMBER_METHODS: &[(&str, &[&str])] = &[
     ("Apis", &["DescribeRequest", "Diff", "Export", "Import", "ListRoutes", "MatchRoute", "TestMethod"]),
     ("Audit", &["List"]),
     ("Callers", &["Erase"]),
+    ("Changes", &["Preview"]),
     ("Cluster", &["Status"]),
     ("Config", &["Apply", "Change", "DryRun", "Export", "Get", "List"]),
     ("Console", &["GetCaller", "RenderTemplate", "Search"]),

@@ -296,9 +296,13 @@ pub(crate) fn routes<R: Replica>(admin: &Admin<R>) -> Routes {
     let config = ConfigServer::new(admin.clone())
         .max_decoding_message_size(PEER_MESSAGE_BYTES_MAX)
         .max_encoding_message_size(PEER_MESSAGE_BYTES_MAX);
+    let changes = sluice_rpc::admin::changes_server::ChangesServer::new(admin.clone())
+        .max_decoding_message_size(PEER_MESSAGE_BYTES_MAX)
+        .max_encoding_message_size(PEER_MESSAGE_BYTES_MAX);
     let mut routes = Routes::builder();
     routes
         .add_service(config)
+        .add_service(changes)
         .add_service(ConsoleServer::new(admin.clone()))
         .add_service(StagesServer::new(admin.clone()))
         .add_service(ApisServer::new(admin.clone()))

@@ -30,6 +30,10 @@ impl FunctionHosts for ConnectedHosts {
         warning(&self.0.here()?, &self.0.nodes())
     }
 
+    fn is_known(&self) -> bool {
+        self.0.here().is_some()
+    }
+
     fn runtimes(&self) -> Vec<(String, FunctionRuntimes)> {
         let connected = self.0.here().unwrap_or_default();
         let nodes = self.0.nodes().into_iter().filter(|node| connected.contains(&node.id));

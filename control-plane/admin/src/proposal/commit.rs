@@ -14,7 +14,7 @@ use sluice_plan::{
     command::uploads::{Uploads, upload_commands},
     document::ids::derived_id,
     error::{AdminError, Reason},
-    planner::Tools,
+    planner::{DryRun, Tools},
     team::{self, Author},
 };
 use sluice_proto::raft::{Outcome, RequestId, RowChange, Stamp, outcome};
@@ -202,10 +202,7 @@ where
         let (call, stamp) = (call.clone(), stamp.clone());
         move || -> Result<Intent<P>, AdminError> {
             let mut intent = plan(call.writable(View(view.0.clone())), &stamp, attempt)?;
-            stack_rows::extend(&view, call.stack_step.as_deref(), &mut intent.rows)?;
-            enforce_teams(&view, tools.as_deref(), &call, &stamp, &mut intent)?;
-            stack_parts::extend(&view, call.stack_step.as_deref(), &mut intent.rows)?;
-            effects::authorize(&view, &call.principal, &stamp, &intent.uploads, &intent.rows)?;
+            authorize(&view, tools.as_deref(), &call, &stamp, &mut intent)?;
             Ok(intent)
         }
     };
@@ -213,10 +210,28 @@ where
         Weight::Light => plan_and_authorize()?,
         Weight::Heavy => run_blocking(plan_and_authorize).await??,
     };
-    let view = replica.view();
-    account_rule::protect(&view, call, &intent.rows)?;
-    grants::protect(&view, call.principal.operator_role(), &mut intent.rows)?;
+    protect(&replica.view(), call, &mut intent.rows)?;
     Ok((intent, stamp))
+}
+
+/// Applies the rules of stacks, teams and IAM policies to a plan. `view` is unscoped.
+fn authorize<P>(
+    view: &StateView,
+    tools: Option<&Tools>,
+    call: &Call,
+    stamp: &Stamp,
+    intent: &mut Intent<P>,
+) -> Result<(), AdminError> {
+    stack_rows::extend(view, call.stack_step.as_deref(), &mut intent.rows)?;
+    enforce_teams(view, tools, call, stamp, intent)?;
+    stack_parts::extend(view, call.stack_step.as_deref(), &mut intent.rows)?;
+    effects::authorize(view, &call.principal, stamp, &intent.uploads, &intent.rows)
+}
+
+/// Checks that the caller's role may change the settings and identities in `rows`.
+fn protect(view: &StateView, call: &Call, rows: &mut Vec<RowChange>) -> Result<(), AdminError> {
+    account_rule::protect(view, call, rows)?;
+    grants::protect(view, call.principal.operator_role(), rows)
 }
 
 /// Applies the rules of teams to a plan. `view` is unscoped.
@@ -270,13 +285,35 @@ async fn propose_change<R: Replica>(
     place: Place,
     call: &Call,
 ) -> Result<Committed, AdminError> {
+    propose_at(replica, change_command(stamp, rows)?, place, call).await
+}
+
+/// Makes the checks that a commit makes after planning, and applies the rows to a draft of the unscoped `view`.
+///
+/// # Errors
+/// The error that a commit on this state would return.
+pub(crate) fn simulate<P>(
+    view: &StateView,
+    tools: &Tools,
+    call: &Call,
+    stamp: &Stamp,
+    intent: &mut Intent<P>,
+) -> Result<(), AdminError> {
+    authorize(view, Some(tools), call, stamp, intent)?;
+    protect(view, call, &mut intent.rows)?;
+    change_command(stamp.clone(), intent.rows.clone())?;
+    DryRun::new(view, stamp).play(&intent.rows)
+}
+
+/// Returns the command that commits `rows`, if it fits in a log entry.
+fn change_command(stamp: Stamp, rows: Vec<RowChange>) -> Result<sluice_proto::raft::Command, AdminError> {
     let command = sluice_plan::command::change(stamp, rows);
     let (bytes, bytes_max) = (command.encoded_len(), entry_bytes_max(&command));
     if bytes > bytes_max {
         let message = format!("the change has {bytes} bytes, but the limit is {bytes_max}");
         return Err(AdminError::new(Reason::Capacity, format!("{message}; split it into smaller changes")));
     }
-    propose_at(replica, command, place, call).await
+    Ok(command)
 }
 
 async fn propose_at<R: Replica>(

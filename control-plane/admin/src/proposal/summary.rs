@@ -37,6 +37,9 @@ fn touched(command: &Command) -> (Vec<String>, usize) {
     let one = match &command.kind {
         Some(Kind::Change(change)) => {
             let mut rows = lasting_rows(&change.rows);
+            if !change.rows.iter().all(is_migration_record) {
+                rows.retain(|row| !is_migration_record(row));
+            }
             if !change.rows.iter().all(is_team_record) {
                 rows.retain(|row| !is_team_record(row));
             }
@@ -139,14 +142,24 @@ fn lasting_rows(rows: &[RowChange]) -> Vec<&RowChange> {
 
 /// Returns whether a change records ownership. The audit trail lists such rows only when objects are moved or shared.
 fn is_team_record(change: &RowChange) -> bool {
+    matches!(
+        changed_table(change),
+        Some(Table::TeamObject | Table::TeamControlObject | Table::TeamUpload | Table::TeamReservation)
+    )
+}
+
+/// Returns whether a change concerns a migration record. Listing such rows would displace the objects that they describe.
+fn is_migration_record(change: &RowChange) -> bool {
+    changed_table(change) == Some(Table::MigrationRecord)
+}
+
+fn changed_table(change: &RowChange) -> Option<Table> {
     let row = match &change.kind {
         Some(row_change::Kind::Put(put)) => put.row.as_ref(),
         Some(row_change::Kind::Delete(delete)) => delete.row.as_ref(),
         _ => None,
     };
-    row.is_some_and(|row| {
-        matches!(row.table(), Table::TeamObject | Table::TeamControlObject | Table::TeamUpload | Table::TeamReservation)
-    })
+    row.map(RowRef::table)
 }
 
 fn ownership_in_words(row: Option<&RowRef>, document: &[u8]) -> String {

@@ -32,6 +32,8 @@ const WITHOUT_FILE_FORM: &[Kind] = &[
     // Managed through the AWS management API.
     Kind::LogGroup,
     Kind::LogResourcePolicy,
+    // Written by `sluice migrate`.
+    Kind::MigrationRecord,
 ];
 
 macro_rules! catalog_kinds {

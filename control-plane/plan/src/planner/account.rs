@@ -1,6 +1,7 @@
 //! Plans changes to the account, which stores cluster-wide settings.
 
 mod acme;
+mod migration_record;
 mod team;
 
 use sluice_model::{

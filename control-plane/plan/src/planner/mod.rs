@@ -86,6 +86,11 @@ pub trait FunctionHosts: Debug + Send + Sync {
     /// unknown.
     fn warning(&self) -> Option<Diagnostic>;
 
+    /// Returns whether the connected data nodes are known. A new leader must first receive the reports of the other control nodes.
+    fn is_known(&self) -> bool {
+        true
+    }
+
     /// Returns the ID and the runtimes of each connected data node that has reported them.
     fn runtimes(&self) -> Vec<(String, sluice_proto::admin::FunctionRuntimes)> {
         Vec::new()

@@ -1,5 +1,6 @@
 //! Plans changes to stages.
 
+mod function_move;
 pub(super) mod rollout;
 pub(super) mod rollout_state;
 
@@ -78,6 +79,7 @@ impl Planner<'_> {
             self.compiled_stage(&canary).map_err(|error| error.under("canarySettings"))?;
         }
         warnings.extend(unserved_settings(&stage, before.as_ref(), || self.served(&stage)));
+        warnings.extend(self.function_move_warnings(&stage, before.as_ref())?);
         warnings.extend(newly_closed(&stage, before.as_ref()));
         warnings.extend(removed_protection(&stage, before.as_ref()));
         let rows = vec![put_row(stage_row(self.view, &stage, self.callees_of(&stage, &[]), expected)?)];

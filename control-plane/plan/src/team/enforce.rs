@@ -30,10 +30,14 @@ use crate::{
     StateView,
     command::uploads::{Uploads, upload_commands},
     document::change::{PENDING, removal},
-    document::read,
+    document::{read, resource_kind::row},
     error::{AdminError, Reason, describe_row},
     secrets::Secrets,
 };
+
+/// Limits the migration records that are deleted with their team, so that the change fits in a log entry. A later team of that name
+/// has another ID, and does not inherit the rest.
+const RELEASED_ROWS_MAX: usize = 4_000;
 
 /// The caller who makes a change.
 #[derive(Clone, Copy, Debug)]
@@ -219,6 +223,9 @@ fn check_team_changes(view: &StateView, author: Author<'_>, rows: &mut Vec<RowCh
         let mut stacks = view.ids_of_team(&name, Table::Stack);
         stacks.retain(|id| view.get(Table::Stack, &[id]).is_none_or(|stack| stack.name == "deleted"));
         released.extend(stacks.iter().map(|id| removal(ownership_row(Table::Stack, id), None)));
+        let limit = RELEASED_ROWS_MAX.saturating_sub(released.len());
+        let records = view.migration_records(&Owner::from_name(&name), None, limit).items;
+        released.extend(records.into_iter().map(|(key, _)| removal(row(Table::MigrationRecord, key), None)));
     }
     rows.splice(0..0, released);
     Ok(())
@@ -238,7 +245,9 @@ pub(super) fn first_member(view: &StateView, team: &str) -> Option<String> {
 
 fn check_write(view: &StateView, team: &str, change: &RowChange) -> Result<(), AdminError> {
     let row = target(change).unwrap_or_default();
-    if is_written_by_server(row.table()) {
+    let is_own_record =
+        row.table() == Table::MigrationRecord && view.owns_migration_record(&Owner::from_name(team), &row.key.concat());
+    if is_own_record || is_written_by_server(row.table()) {
         return Ok(());
     }
     let Some(object) = ObjectId::from_row(&row) else {

@@ -68,7 +68,7 @@ declare_references! {
     PortalSubscription => |_, bytes| vec![ObjectId::new(Table::Plan, decoded::<Self>(bytes).plan_id)];
     RestApi, Resource, Model, RequestValidator, GatewayResponse, DocumentationVersion, Route, Deployment, ApiKey, UsagePlan,
     UsagePlanKey, Account, Team, Credential, Layer, IamPolicy, IamUser, IamAccessKey, IamRole, Portal, LogGroup, LogResourcePolicy,
-    DomainName, Certificate, TrustStore, ClientCertificate, WebAcl, IpSet, RegexPatternSet, RuleGroup => |_, _| Vec::new();
+    DomainName, Certificate, TrustStore, ClientCertificate, WebAcl, IpSet, RegexPatternSet, RuleGroup, MigrationRecord => |_, _| Vec::new();
 }
 
 /// Returns whether a name of this kind is looked up at each use, among the objects of its holder's owner. Another owner's object then counts

@@ -8,6 +8,7 @@ mod encoded_part;
 mod last_use;
 mod list;
 mod log_groups;
+mod migration_records;
 mod stamps;
 mod team_usage;
 mod teams;

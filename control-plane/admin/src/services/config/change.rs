@@ -4,17 +4,19 @@ use std::sync::Arc;
 
 use sluice_model::{match_document, part::is_entry_table};
 use sluice_plan::{
+    StateView,
     command::uploads::Uploads,
     document::{
         ids::Ids,
         resource_kind::{KindLayout, kind_of, ref_of},
     },
     error::{AdminError, Reason},
-    planner::{self, OperationResult},
+    planner::{self, OperationResult, Tools},
 };
 use sluice_proto::{
     admin::{ChangeReply, ChangeRequest, Operation, Stored, operation},
     model::{Diagnostic, Kind, Revision, document},
+    raft::Stamp,
 };
 use sluice_state::{OwnerView, View};
 use tokio::{sync::OwnedMutexGuard, time::timeout_at};
@@ -60,17 +62,7 @@ pub(crate) async fn change<R: Replica>(
     };
     let plan = {
         let (tools, operations, ids) = (admin.tools.clone(), operations.clone(), ids.clone());
-        move |view: View<R::Tables>, stamp: &_, _| -> Result<Intent<ChangeOutcome>, AdminError> {
-            let planned =
-                planner::plan_for_owner(&OwnerView::new(&view), &tools, &mut ids.clone(), stamp, &operations)?;
-            let (mut rows, mut results, mut warnings) = (Vec::new(), Vec::new(), Vec::new());
-            for one in planned {
-                rows.extend(one.rows);
-                results.push(one.result);
-                warnings.extend(one.warnings);
-            }
-            Ok(Intent { uploads: Uploads::default(), rows, told: (results, warnings) })
-        }
+        move |view: View<R::Tables>, stamp: &_, _| plan_change(&view, &tools, ids.clone(), stamp, &operations)
     };
     let done = commit_documents(&admin.replica, Some(admin.tools.clone()), call, request, how, plan, &|_, _| {}).await;
     let done = done.map_err(|refused| refused.attempting(attempted::change(&operations)))?;
@@ -98,6 +90,25 @@ pub(crate) async fn change<R: Replica>(
             Ok(ChangeReply { revision: Some(revision), results, diagnostics })
         }
     }
+}
+
+/// Plans `operations` on the caller's `view`.
+pub(super) fn plan_change(
+    view: &StateView,
+    tools: &Tools,
+    mut ids: Ids,
+    stamp: &Stamp,
+    operations: &[Operation],
+) -> Result<Intent<ChangeOutcome>, AdminError> {
+    let mut rows = Vec::new();
+    let mut results = Vec::new();
+    let mut warnings = Vec::new();
+    for one in planner::plan_for_owner(&OwnerView::new(view), tools, &mut ids, stamp, operations)? {
+        rows.extend(one.rows);
+        results.push(one.result);
+        warnings.extend(one.warnings);
+    }
+    Ok(Intent { uploads: Uploads::default(), rows, told: (results, warnings) })
 }
 
 fn stored(result: OperationResult, committed: Committed) -> Stored {

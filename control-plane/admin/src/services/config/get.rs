@@ -25,10 +25,13 @@ use crate::{
     },
 };
 
-/// Checks that the caller may see the secret values of a document of `kind`.
-fn require_value_reader(call: &Call, kind: Kind) -> Result<(), AdminError> {
+/// Checks that the caller may read a document of `kind`, and with `show_value` also its secrets.
+pub(super) fn require_reader(call: &Call, kind: Kind, show_value: bool) -> Result<(), AdminError> {
     let is_member = call.acting_owner.is_none() && call.owner().team().is_some();
     match kind {
+        // A guessed secret could be tested against the record's digests.
+        Kind::MigrationRecord => call.require(OperatorRole::Deployer, "a migration record"),
+        _ if !show_value => Ok(()),
         Kind::Method => call.require(OperatorRole::Deployer, "the backend credentials of a method"),
         Kind::RouteIntegration => call.require(OperatorRole::Deployer, "the backend credentials of an integration"),
         // A team has no admin, and Terraform reads the values of its keys.
@@ -50,9 +53,7 @@ pub(super) async fn get<R: Replica>(
     let method_detail = message.methods();
     let name = message.r#ref.ok_or_else(missing_ref)?;
     let (kind, layout) = read::named(&name, "ref")?;
-    if message.show_value {
-        require_value_reader(call, kind)?;
-    }
+    require_reader(call, kind, message.show_value)?;
     let view = fresh_view(&admin.replica, call, message.stale).await?;
     let (document, version) = read::document(&view, kind, &name.ids).ok_or_else(|| {
         AdminError::not_found(format!("{} does not exist", described(kind, &name.ids))).about(kind, &name.ids)

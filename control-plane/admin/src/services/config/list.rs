@@ -25,7 +25,7 @@ use crate::{
     proposal::view::fresh_view,
     services::{
         admin::Admin,
-        config::{last_use, methods, summary},
+        config::{get::require_reader, last_use, methods, summary},
         pagination::PageToken,
     },
 };
@@ -42,6 +42,7 @@ pub(crate) async fn list<R: Replica>(
     let (kind, method_detail) = (message.kind(), message.methods());
     let layout = KindLayout::from_kind(kind)
         .ok_or_else(|| AdminError::invalid("kind", "the kind of resource to list is required", ""))?;
+    require_reader(call, kind, false)?;
     let parent_fits = message.parent.len() == layout.parent_len
         && (message.parent.is_empty() || sluice_model::part::key_is_valid(&message.parent));
     if !parent_fits {
@@ -109,7 +110,11 @@ fn all(
     after: Option<&[String]>,
     size: usize,
 ) -> Paged {
-    let mut page = view.list(layout.table, parent, after, size);
+    let mut page = match kind {
+        // Even an admin gets only the platform's records, so that no team can influence the platform's migration.
+        Kind::MigrationRecord => view.migration_records(&view.scope_owner(), after, size),
+        _ => view.list(layout.table, parent, after, size),
+    };
     let fitting = fitting(page.items.iter().map(|(_, stored)| stored.bytes.len()), PAGE_BYTES_MAX);
     page.more |= fitting < page.items.len();
     page.items.truncate(fitting);
@@ -160,7 +165,9 @@ fn named(
 ) -> Vec<Vec<String>> {
     // Top-level resources have a name index, except the singleton account.
     let indexed = layout.parent_len == 0 && layout.table != Table::Account;
-    if indexed {
+    if kind == Kind::MigrationRecord {
+        vec![vec![view.migration_record_id(&view.scope_owner(), name)]]
+    } else if indexed {
         view.by_name(layout.table, name)
     } else if kind == Kind::Resource && name != "/" {
         let index = tools.api_indexes.get(view, &parent[0]);

@@ -7,6 +7,7 @@ mod get;
 pub(crate) mod last_use;
 mod list;
 mod methods;
+mod preview;
 pub(crate) mod references;
 mod related;
 mod replay;

@@ -129,6 +129,10 @@ type GenerateId = fn(&mut Ids, &dyn Fn(&str) -> bool) -> String;
 
 /// Returns the kind and IDs under which the first execution stored `document`.
 fn put_name(view: &StateView, ids: &mut Ids, document: Document) -> Option<Ref> {
+    if let Some(document::Kind::MigrationRecord(record)) = &document.kind {
+        let id = view.migration_record_id(&view.scope_owner(), &record.object);
+        return Some(Ref { kind: Kind::MigrationRecord.into(), ids: vec![id] });
+    }
     Some(match_document!(document.kind?, document => with_generated_id(view, ids, document)))
 }
 

@@ -17,8 +17,8 @@ use sluice_proto::{
 use super::*;
 use crate::testing::{certified, id_of, rest_api_of};
 
-/// Admin-only methods that change nothing.
-const READS: &[&str] = &["/sluice.admin.v1.Backups/History"];
+/// Methods that change nothing, but that a viewer may not call.
+const READS: &[&str] = &["/sluice.admin.v1.Backups/History", "/sluice.admin.v1.Changes/Preview"];
 
 #[tokio::test]
 async fn every_method_that_changes_something_leaves_an_entry_that_says_what() {

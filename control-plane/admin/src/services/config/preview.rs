@@ -1,0 +1,66 @@
+//! `Changes.Preview`: plans and checks a change on a draft of the state.
+
+use sluice_plan::{
+    StateView,
+    document::ids::Ids,
+    error::AdminError,
+    function_code::missing_archive_rows,
+    planner::{DryRun, put_row},
+    team::claim_upload,
+};
+use sluice_proto::{
+    admin::{ChangeReply, ChangeRequest, Operation, Stored},
+    raft::RowChange,
+};
+use sluice_rpc::admin::changes_server;
+use sluice_state::{TeamScope, View};
+use tonic::{Request, Response, Status};
+
+use super::change::plan_change;
+use crate::{
+    access::call::Call,
+    node::{blocking::run_blocking, replica::Replica},
+    proposal::{commit::simulate, view::barrier},
+    services::admin::Admin,
+};
+
+#[tonic::async_trait]
+impl<R: Replica> changes_server::Changes for Admin<R> {
+    async fn preview(&self, request: Request<ChangeRequest>) -> Result<Response<ChangeReply>, Status> {
+        let call = Call::from_request(&request);
+        Ok(Response::new(preview(self, call, request.into_inner()).await?))
+    }
+}
+
+async fn preview<R: Replica>(admin: &Admin<R>, call: Call, message: ChangeRequest) -> Result<ChangeReply, AdminError> {
+    let request = admin.request_id(&call, &message.request_id, &message)?;
+    let ids = Ids::for_request(&call.actor, &request.id);
+    barrier(&admin.replica, call.deadline).await?;
+    let view = admin.replica.view();
+    let stamp = call.stamp(admin.replica.now_ms(), Some(request));
+    let tools = admin.tools.clone();
+    let planned = run_blocking(move || -> Result<_, AdminError> {
+        let mut draft = DryRun::new(&view, &stamp);
+        draft.play(&assumed_uploads(&call.writable(View(view.0.clone())), &message.operations))?;
+        let scoped = View(TeamScope::unfiltered(&draft.view().0).with_writer(call.owner()));
+        let mut intent = plan_change(&scoped, &tools, ids, &stamp, &message.operations)?;
+        simulate(draft.view(), &tools, &call, &stamp, &mut intent)?;
+        Ok(intent.told)
+    });
+    let (results, diagnostics) = planned.await??;
+    let results = results.into_iter().map(|one| Stored { r#ref: Some(one.name), document: one.document, version: 0 });
+    Ok(ChangeReply { revision: None, results: results.collect(), diagnostics })
+}
+
+/// Returns the rows that stand in for the uploads which the caller would make first.
+///
+/// An archive that only another owner has is replaced too, so that the preview reveals nothing about it.
+fn assumed_uploads(view: &StateView, operations: &[Operation]) -> Vec<RowChange> {
+    let mut rows = Vec::new();
+    for archive in missing_archive_rows(view, operations) {
+        let claim = archive.row.as_ref().zip(view.team()).map(|(row, team)| claim_upload(&row.key.concat(), team));
+        rows.push(put_row(archive));
+        rows.extend(claim);
+    }
+    rows
+}
