@@ -16,6 +16,7 @@ mod firewall;
 mod functions;
 mod peers;
 mod preflight;
+mod report;
 mod socket_store;
 mod sockets;
 mod test_invoke;
@@ -34,7 +35,7 @@ use sluice_integrate::{CloudMap, MemoryBudget, Prober, UnhealthyTargets, Upstrea
 use sluice_peer::Peers;
 use sluice_pipeline::{
     AddressConnections, AddressRate, FailedRequestLog, GatewaySettings, LocalFunctions, PrivateNetwork, SnapshotSource,
-    limits::Buckets, tally::CoreCounters,
+    limits::Buckets,
 };
 use sluice_telemetry::{Metrics, bound, metric};
 use sluice_websocket::WebSockets;
@@ -46,7 +47,7 @@ use tokio_util::{
 use tracing::{info, warn};
 
 use crate::{
-    cluster::{admission::AdmissionState, configuration::Configuration},
+    cluster::configuration::Configuration,
     connection::{ConnectionLimits, flood_guard::FloodLimits, handshake::ProxyHeader, watchdog::ClientTimeouts},
     error::StartFailure,
     listener::Addresses,
@@ -54,13 +55,13 @@ use crate::{
         drain::Drain,
         exporters::{Exporters, Sinks},
         preflight::Preflight,
+        report::NodeReport,
         sockets::Sockets,
     },
     settings::{Options, Settings},
     telemetry::{
         limit_counters::LimitCounters,
         operations_port::{self, Report},
-        prometheus::{self, NodeGauges},
     },
     tls,
     traffic::{
@@ -463,45 +464,5 @@ async fn every(pause: Duration, stop: CancellationToken, act: impl Fn()) {
             _ = ticks.tick() => act(),
             () = stop.cancelled() => return,
         }
-    }
-}
-
-/// Supplies the node's readiness and metrics to `/readyz` and `/metrics`.
-struct NodeReport {
-    lifecycle: watch::Receiver<Lifecycle>,
-    admission: AdmissionState,
-    source: Arc<dyn SnapshotSource>,
-    cores: Vec<Arc<CoreCounters>>,
-    shared: Arc<Shared>,
-    bounds: LimitCounters,
-    function_metrics: FunctionMetrics,
-    metrics: Metrics,
-}
-
-impl Report for NodeReport {
-    fn not_ready(&self) -> Option<&'static str> {
-        if *self.lifecycle.borrow() != Lifecycle::Serving {
-            return Some("the node is draining");
-        }
-        if self.admission.is_unready() {
-            return Some("the cluster rejects this node; its log has the cause and the repair");
-        }
-        self.source.load().is_none().then_some("the node has no configuration yet")
-    }
-
-    fn metrics(&self) -> String {
-        self.bounds.update(&self.cores, self.shared.limits.refused(), &self.shared.address_rate);
-        let standing = NodeGauges {
-            buckets: self.shared.limits.count(),
-            held_body_bytes: self.shared.room.taken(),
-            cache_entries: self.shared.cache.entries(),
-            cache_bytes: self.shared.cache.bytes(),
-            connections: self.shared.balancer.counts(),
-            protection: self.shared.backend_guards.gauges(),
-        };
-        let mut page = prometheus::render(&self.cores, &standing);
-        page.push_str(&prometheus::render_functions(&self.function_metrics.totals()));
-        page.push_str(&self.metrics.render());
-        page
     }
 }

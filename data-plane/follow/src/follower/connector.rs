@@ -1,0 +1,165 @@
+//! The task that connects to a control node, and fails over to another when the stream ends.
+
+use std::{
+    sync::Arc,
+    time::{Duration, Instant},
+};
+
+use rand::{RngExt, seq::SliceRandom};
+use sluice_identity::Backoff;
+use sluice_proto::admin::NodeHealth;
+use tokio::sync::{mpsc, watch};
+use tokio_util::sync::CancellationToken;
+use tracing::{info, warn};
+
+use super::{FollowStatus, STOP_REPORT_TIMEOUT};
+use crate::{
+    compiler::{ConfigStatus, Work},
+    drain::{DrainState, NodeCommand},
+    meters::Meters,
+    outage::Outage,
+    session::{self, EndReason, LocalNode},
+    settings::FollowSettings,
+    test_invocation::TestInvocation,
+    transport::SyncTransport,
+};
+
+/// The initial backoff between rounds of connection attempts.
+const BACKOFF_INITIAL: Duration = Duration::from_millis(100);
+const BACKOFF_MAX: Duration = Duration::from_secs(5);
+/// The maximum number of control node addresses to try.
+const CONTROL_MAX: usize = 32;
+
+pub(super) struct Connector<W: SyncTransport> {
+    pub(super) settings: FollowSettings,
+    pub(super) wire: W,
+    pub(super) work: mpsc::Sender<Work>,
+    pub(super) holds: watch::Receiver<ConfigStatus>,
+    pub(super) health: watch::Sender<NodeHealth>,
+    pub(super) status: Arc<watch::Sender<FollowStatus>>,
+    /// Publishes the current control node connection.
+    pub(super) followed: watch::Sender<Option<W::Connection>>,
+    pub(super) order: watch::Sender<NodeCommand>,
+    pub(super) stands: watch::Receiver<DrainState>,
+    pub(super) testing: mpsc::Sender<TestInvocation>,
+    pub(super) meters: Meters,
+}
+
+impl<W: SyncTransport> Connector<W> {
+    pub(super) async fn run(self, stop: CancellationToken, standing: watch::Sender<DrainState>) {
+        let incarnation = format!("{:016x}", rand::rng().random::<u64>());
+        let watching = self.watch_revisions();
+        tokio::pin!(watching);
+        let chasing = self.chase(&incarnation);
+        tokio::pin!(chasing);
+        let stopping = async {
+            stop.cancelled().await;
+            // Without this report, the cluster must assume that the node is cut off and still serves.
+            standing.send_replace(DrainState::Stopped);
+            let mut status = self.status.subscribe();
+            let _ = tokio::time::timeout(STOP_REPORT_TIMEOUT, status.wait_for(|status| status.control.is_none())).await;
+        };
+        // No branch is polled again after another ended: all end only when the node stops.
+        tokio::select! {
+            () = &mut watching => {}
+            () = &mut chasing => {}
+            () = stopping => {}
+        }
+    }
+
+    async fn chase(&self, incarnation: &str) {
+        let mut backoff = Backoff::new(BACKOFF_INITIAL, BACKOFF_MAX);
+        let (mut outage, mut elsewhere) = (Outage::default(), Outage::default());
+        loop {
+            let mut asked = 0;
+            let candidates = self.candidates();
+            for address in &candidates {
+                asked += 1;
+                let (ended, welcomed) = self.follow(address, incarnation, &mut outage).await;
+                if welcomed {
+                    backoff.reset();
+                    elsewhere.over();
+                }
+                match ended {
+                    EndReason::Stopped => return,
+                    EndReason::Removed => {
+                        self.status.send_modify(|status| status.removed = true);
+                        return self.work.closed().await;
+                    }
+                    EndReason::Behind | EndReason::Detached => {
+                        if let Some(tries) = elsewhere.lost(Instant::now()) {
+                            info!(control = %address, why = ?ended, tries, "trying the next control node");
+                        }
+                    }
+                    EndReason::Lost(reason) => {
+                        self.meters.lost.increment(1);
+                        if let Some(tries) = outage.lost(Instant::now()) {
+                            warn!(control = %address, reason, tries, "lost the connection to the control node");
+                        }
+                        if welcomed {
+                            // All data nodes lose a control node at once, so spread their reconnections over half a second.
+                            tokio::time::sleep(Duration::from_millis(rand::random_range(250..500))).await;
+                            // Reshuffle: the list may have grown, and the lost node should not be next.
+                            break;
+                        }
+                    }
+                }
+            }
+            if asked == candidates.len() {
+                backoff.wait().await;
+            }
+        }
+    }
+
+    /// Follows one control node until the stream ends. Returns the reason, and whether the handshake succeeded.
+    async fn follow(&self, address: &str, incarnation: &str, outage: &mut Outage) -> (EndReason, bool) {
+        let connection = match self.wire.connection(address) {
+            Ok(connection) => connection,
+            Err(failure) => return (EndReason::Lost(failure.to_string()), false),
+        };
+        let (mut welcomed, connected) = (false, connection.clone());
+        let begun = || {
+            welcomed = true;
+            info!(control = %address, failed_tries = outage.over(), "connected to control node");
+            self.meters.connected.set(1.0);
+            self.followed.send_replace(Some(connected));
+            self.status.send_modify(|status| status.control = Some(address.to_owned()));
+        };
+        let Self { settings, work, order, testing: tests, meters, wire, .. } = self;
+        let (held, standing) = (self.holds.clone(), self.stands.clone());
+        let own = LocalNode { settings, incarnation, revoked: wire.revoked() };
+        let wires = session::SessionContext { own, work, held, health: &self.health, order, standing, tests, meters };
+        let ended = session::follow((wire, connection), wires, begun).await;
+        self.meters.connected.set(0.0);
+        self.followed.send_replace(None);
+        self.status.send_modify(|status| status.control = None);
+        (ended, welcomed)
+    }
+
+    /// Returns the configured and learned control node addresses, in random order.
+    fn candidates(&self) -> Vec<String> {
+        let mut all = self.settings.control.clone();
+        for learned in self.holds.borrow().control_addresses.iter() {
+            if !all.contains(learned) && all.len() < CONTROL_MAX {
+                all.push(learned.clone());
+            }
+        }
+        all.shuffle(&mut rand::rng());
+        all
+    }
+
+    async fn watch_revisions(&self) {
+        let mut holds = self.holds.clone();
+        loop {
+            let revision = holds.borrow_and_update().revision.clone();
+            self.status.send_if_modified(|status| {
+                let changed = status.revision != revision;
+                status.revision = revision;
+                changed
+            });
+            if holds.changed().await.is_err() {
+                return;
+            }
+        }
+    }
+}

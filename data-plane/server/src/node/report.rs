@@ -1,0 +1,57 @@
+//! Supplies the node's readiness and metrics to `/readyz` and `/metrics`.
+
+use std::sync::Arc;
+
+use sluice_function::FunctionMetrics;
+use sluice_pipeline::{SnapshotSource, tally::CoreCounters};
+use sluice_telemetry::Metrics;
+use tokio::sync::watch;
+
+use crate::{
+    cluster::admission::AdmissionState,
+    telemetry::{
+        limit_counters::LimitCounters,
+        operations_port::Report,
+        prometheus::{self, NodeGauges},
+    },
+    traffic::{Lifecycle, Shared},
+};
+
+pub(super) struct NodeReport {
+    pub(super) lifecycle: watch::Receiver<Lifecycle>,
+    pub(super) admission: AdmissionState,
+    pub(super) source: Arc<dyn SnapshotSource>,
+    pub(super) cores: Vec<Arc<CoreCounters>>,
+    pub(super) shared: Arc<Shared>,
+    pub(super) bounds: LimitCounters,
+    pub(super) function_metrics: FunctionMetrics,
+    pub(super) metrics: Metrics,
+}
+
+impl Report for NodeReport {
+    fn not_ready(&self) -> Option<&'static str> {
+        if *self.lifecycle.borrow() != Lifecycle::Serving {
+            return Some("the node is draining");
+        }
+        if self.admission.is_unready() {
+            return Some("the cluster rejects this node; its log has the cause and the repair");
+        }
+        self.source.load().is_none().then_some("the node has no configuration yet")
+    }
+
+    fn metrics(&self) -> String {
+        self.bounds.update(&self.cores, self.shared.limits.refused(), &self.shared.address_rate);
+        let standing = NodeGauges {
+            buckets: self.shared.limits.count(),
+            held_body_bytes: self.shared.room.taken(),
+            cache_entries: self.shared.cache.entries(),
+            cache_bytes: self.shared.cache.bytes(),
+            connections: self.shared.balancer.counts(),
+            protection: self.shared.backend_guards.gauges(),
+        };
+        let mut page = prometheus::render(&self.cores, &standing);
+        page.push_str(&prometheus::render_functions(&self.function_metrics.totals()));
+        page.push_str(&self.metrics.render());
+        page
+    }
+}
