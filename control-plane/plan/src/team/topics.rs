@@ -16,10 +16,9 @@ pub fn topic_credential(view: &StateView, owner: &Owner) -> Result<String, Strin
     if !view.team_settings(team).unwrap_or_default().allow_relay() {
         return Err(format!("sluice team set {team} --allow-relay"));
     }
-    let mut services = account.relay_services;
+    let services = account.relay_services;
     if services.iter().any(|service| service == "*" || service == "sns") {
         return Ok(name);
     }
-    services.push("sns".to_owned());
-    Err(format!("sluice account set --relay-services {}", services.join(",")))
+    Err("sluice account add --relay-services sns".to_owned())
 }

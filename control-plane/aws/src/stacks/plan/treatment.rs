@@ -1,6 +1,6 @@
 //! Decides whether a resource is created, mapped or skipped.
 //!
-//! What exists takes precedence over the entries, so that adding or removing one never deletes, replaces or abandons a resource.
+//! An existing resource takes precedence over the entries, so that adding or removing one never deletes, replaces or abandons a resource.
 
 use std::collections::{BTreeMap, BTreeSet};
 

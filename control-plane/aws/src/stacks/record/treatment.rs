@@ -1,4 +1,4 @@
-//! What the account's `stackOverrides` mean for a resource, as the plan has decided it. Stored only from feature level 5.
+//! The effect of the account's `stackOverrides` on a resource, as the plan has decided it. Stored only from feature level 5.
 
 use std::collections::{BTreeMap, BTreeSet};
 

@@ -23,7 +23,7 @@ const MONITORING: [&str; 3] =
 
 #[derive(Debug, Args)]
 struct ListFlags {
-    /// What stacks record without effect: TYPE, `TYPE.PROPERTY`, RESOURCE or `RESOURCE.PROPERTY`; may be repeated
+    /// Make stacks record this without effect: TYPE, `TYPE.PROPERTY`, RESOURCE or `RESOURCE.PROPERTY`; may be repeated
     #[arg(long, value_delimiter = ',', value_parser = parse_skip, value_name = "ENTRY")]
     skip: Vec<String>,
     /// Resource types that stacks may create at other services, such as AWS::DynamoDB::Table or `AWS::Events::*`
