@@ -1,5 +1,6 @@
 //! A read-only client of AWS. It sends GET requests to API Gateway, Lambda and S3, and the [`Read`] operations to other services.
 
+mod cache;
 mod lambda;
 
 use std::{
@@ -20,10 +21,13 @@ use ring::digest::{SHA256, digest};
 use rustls::{ClientConfig, RootCertStore};
 use serde_json::Value;
 use sluice_http_client::HttpClient;
-use sluice_model::aws_account::{dns_suffix, partition_of};
-use sluice_model::limits::IMPORT_BYTES_MAX;
+use sluice_model::{
+    aws_account::{dns_suffix, partition_of},
+    limits::IMPORT_BYTES_MAX,
+};
 use tokio::time::{sleep, timeout};
 
+use self::cache::SourceCache;
 use crate::error::{CliError, Exit};
 
 /// The error code of a request that AWS rejected for lack of permission.
@@ -114,6 +118,7 @@ pub(super) struct AwsClient {
     target_generation: String,
     http: HttpClient,
     signer: Signer<Credential>,
+    cache: SourceCache,
 }
 
 impl AwsClient {
@@ -158,7 +163,15 @@ impl AwsClient {
                 profile.name()
             )));
         }
-        Ok(Self { endpoint, region, endpoints, target_generation, http: HttpClient::new(tls), signer })
+        Ok(Self {
+            endpoint,
+            region,
+            endpoints,
+            target_generation,
+            http: HttpClient::new(tls),
+            signer,
+            cache: SourceCache::default(),
+        })
     }
 
     /// Returns the items of all pages of a collection. A page that is a map counts as one item.
@@ -222,8 +235,15 @@ impl AwsClient {
         object.ok_or_else(|| request.error(OTHER_ERROR, "the response is not a JSON object"))
     }
 
-    /// Returns the body of a successful response. Retries with exponential backoff when throttled, and after transient errors.
+    /// Returns the body of a successful response.
     async fn fetch(&self, request: &Unsigned<'_>) -> Result<Bytes, CliError> {
+        // Regions share a configured endpoint.
+        let key = (format!("{} {}", request.region, request.url), request.operation.clone());
+        self.cache.response(key, Box::pin(self.fetch_with_retries(request))).await
+    }
+
+    /// Retries with exponential backoff when throttled, and after transient errors.
+    async fn fetch_with_retries(&self, request: &Unsigned<'_>) -> Result<Bytes, CliError> {
         let mut attempt = 1;
         loop {
             let result = timeout(REQUEST_TIMEOUT, self.send(request)).await;

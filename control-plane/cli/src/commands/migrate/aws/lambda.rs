@@ -27,7 +27,15 @@ impl AwsClient {
     }
 
     /// Downloads an archive from a presigned URL. Errors omit the URL, because it grants access.
-    pub(in crate::commands::migrate) async fn download_code(&self, location: &str) -> Result<Bytes, CliError> {
+    pub(in crate::commands::migrate) async fn download_code(
+        &self,
+        sha256: &str,
+        location: &str,
+    ) -> Result<Bytes, CliError> {
+        self.cache.archive(sha256, Box::pin(self.download_with_retries(location))).await
+    }
+
+    async fn download_with_retries(&self, location: &str) -> Result<Bytes, CliError> {
         let error = |problem: &str| read_error("the code", OTHER_ERROR, problem);
         let mut attempt = 1;
         loop {

@@ -38,7 +38,7 @@ pub(super) async fn copy_archive(
         return Ok(code);
     }
     if migration.target.needs_code(sha256).await? {
-        let archive = Archive::new(migration.aws.download_code(location).await?.into());
+        let archive = Archive::new(migration.aws.download_code(sha256, location).await?.into());
         if archive.sha256 != sha256 {
             let found = archive.sha256;
             return Err(CliError::failed(format!(
