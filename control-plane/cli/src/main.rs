@@ -9,6 +9,7 @@
 mod args;
 mod cli;
 mod client;
+mod codes;
 mod commands;
 #[cfg(test)]
 mod documentation;

@@ -1,10 +1,11 @@
 //! `migrate aws`: copies the deployed configuration of an AWS account into the cluster.
 //!
-//! Each kind of AWS resource has a module that reads it, compares it with the cluster and adds to the report.
+//! Each kind of AWS resource has a module that reads it, reconciles it with the cluster and adds to the report.
 //! Objects retain their AWS IDs, which is how a later run finds them. Functions, certificates and WAF resources are copied only if a
 //! stage, a queue or a domain uses them, because an account also has those of other services.
 //! A stage is not copied if that would serve it with less protection than it has on AWS.
 
+mod access;
 pub(super) mod aws;
 mod certificates;
 mod definition;
@@ -12,31 +13,27 @@ mod dependencies;
 mod domains;
 mod functions;
 mod members;
+mod merge;
 mod migration;
+mod passes;
+mod reconcile;
+mod records;
 mod report;
 mod rest_apis;
 mod route_apis;
 mod route_definition;
 mod stages;
-mod trial;
-mod trust_stores;
-mod usage;
-mod usage_plans;
-mod vpc_links;
+mod target;
 mod web_acls;
-
-use std::collections::BTreeMap;
 
 use clap::{Args, Subcommand};
 
 use self::{
-    aws::{AwsClient, SourceFlags},
-    functions::{
-        FunctionFlags,
-        event_sources::{self, EventSources},
-    },
-    migration::{Migration, Target},
+    aws::SourceFlags,
+    functions::FunctionFlags,
+    passes::Run,
     report::Report,
+    target::{Mode, Target},
 };
 use crate::{
     client::session::Session,
@@ -59,8 +56,8 @@ pub(crate) enum Command {
 #[command(after_help = "\
 The command only reads from AWS; it needs the IAM permission apigateway:GET, and read access to the functions,
 layers, web ACLs, certificates and trust stores in use. It finds credentials as the AWS CLI does.
-APIs, usage plans and keys retain their IDs, and keys their values and remaining quota. Run it again to copy
-later changes.
+APIs, usage plans and keys retain their IDs, and keys their values and remaining quota. Run it again with
+--functions keep to copy later changes. Changes that were made only in this cluster remain.
 Event source mappings are copied disabled, so that they take no messages from AWS.
 
 The exit status is 1 if something failed to copy. Everything else is still copied.
@@ -68,16 +65,21 @@ The exit status is 1 if something failed to copy. Everything else is still copie
 Examples:
   sluice migrate aws --profile shop --region eu-west-1 --dry-run
   sluice migrate aws --functions remote
-  sluice migrate aws --api a1b2c3d4e5 -o json")]
+  sluice migrate aws --functions keep --api a1b2c3d4e5 -o json
+  sluice migrate aws --usage-only")]
 pub(crate) struct FromAws {
     #[command(flatten)]
     selection: Selection,
-    /// Show what would be copied, and compile it on a temporary node, without changing anything
+    /// Print the plan of the run, and validate it, without changing anything
     #[arg(long)]
     dry_run: bool,
-    /// Replace the definition of an API even if it has changes in this cluster that were never deployed
+    /// Let AWS win: discard the changes that were made to the copies in this cluster, deployed or not. Keys that are recorded as
+    /// disabled or deleted here remain so
     #[arg(long)]
     overwrite: bool,
+    /// Copy only the quota usage of the keys that this cluster already has
+    #[arg(long, conflicts_with_all = ["overwrite", "FunctionFlags", "local_web_acls", "omitted_waf_rules"])]
+    usage_only: bool,
 }
 
 /// The account to read, and what to copy from it.
@@ -101,61 +103,29 @@ pub(crate) struct Selection {
 
 impl Command {
     pub(crate) async fn run(self, session: &Session) -> Result<Exit, CliError> {
-        let Self::Aws(FromAws { selection, dry_run, overwrite }) = self;
-        let target = Target::new(session, dry_run);
-        let aws = selection.connect(&target, session.output).await?;
-        let report = if dry_run {
-            Box::pin(Scratch::run(async |scratch| selection.dry_run(&aws, &target, overwrite, scratch).await)).await??
+        let Self::Aws(FromAws { selection, dry_run, overwrite, usage_only }) = self;
+        let mut run = Run::connect(&selection, session, session.output).await?;
+        run.overwrite = overwrite;
+        let report = if usage_only {
+            let mode = if dry_run { Mode::DryRun } else { Mode::Apply };
+            Box::pin(run.copy_usage(&Target::new(session, mode))).await?
+        } else if dry_run {
+            Box::pin(Scratch::run(async |scratch| run.dry_run(session, scratch).await)).await??
         } else {
-            selection.copy(&aws, &target, overwrite, Report::default()).await?
+            Box::pin(run.apply(session)).await?
         };
+        if report.is_empty() {
+            let missing = if usage_only { "quota usage" } else { "API" };
+            session.output.note(&format!("warning: no {missing} was found; check --region and --profile"));
+        }
         report.print(session.output, dry_run);
         Ok(if report.has_errors() { Exit::Failed } else { Exit::Done })
     }
 }
 
 impl Selection {
-    /// Connects to the source and names it, because variables such as `AWS_ENDPOINT_URL` override the profile.
-    async fn connect(&self, target: &Target, output: Output) -> Result<AwsClient, CliError> {
-        let aws = AwsClient::connect(self.source.clone(), target.generation().await?).await?;
-        output.note(&format!("reading region {} from {}", aws.region, aws.endpoint));
-        Ok(aws)
-    }
-
-    async fn copy(
-        &self,
-        aws: &AwsClient,
-        target: &Target,
-        overwrite: bool,
-        report: Report,
-    ) -> Result<Report, CliError> {
-        let Self { apis, local_web_acls, omitted_waf_rules, functions, .. } = self;
-        let status = target.status().await?;
-        let mut migration = Migration {
-            aws,
-            target,
-            selected_apis: apis,
-            overwrite,
-            local_web_acls,
-            omitted_waf_rules,
-            function_flags: functions,
-            function_arns: BTreeMap::new(),
-            event_sources: EventSources::default(),
-            account: sluice_proto::model::Account {
-                data_nodes_in_vpc: Some(status.data_nodes_in_vpc),
-                ..target.account().await?
-            },
-            level: status.level,
-            available: BTreeMap::new(),
-            report,
-        };
-        functions.validate(migration.level)?;
-        let (rest, routed) = migration.read_apis().await?;
-        let mut stages = rest_apis::copy(&mut migration, rest).await?;
-        stages.extend(route_apis::copy(&mut migration, routed).await?);
-        event_sources::copy_workers(&mut migration).await?;
-        usage_plans::copy(&mut migration, &stages).await?;
-        domains::copy(&mut migration, &stages).await?;
-        Ok(migration.report)
+    /// Returns the report of a migration to a new cluster.
+    pub(crate) async fn check(&self, scratch: &Scratch, output: Output) -> Result<Report, CliError> {
+        Run::connect(self, &scratch.session, output).await?.trial(scratch).await
     }
 }

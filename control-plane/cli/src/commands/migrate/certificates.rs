@@ -10,7 +10,7 @@ use super::{
     migration::Migration,
     report::{Effect, Item},
 };
-use crate::error::CliError;
+use crate::{codes, error::CliError};
 
 /// Returns whether the cluster has a certificate with the ID in `arn`. If not, adds instructions for providing it to the migration report.
 pub(super) async fn adopt(migration: &mut Migration<'_>, arn: &str, domain: &str) -> Result<bool, CliError> {
@@ -38,10 +38,15 @@ async fn copy_tags(
     let mut desired = existing.clone();
     match migration.aws.read(Read::CertificateTags, arn, &json!({"CertificateArn": arn})).await {
         Ok(response) => desired.tags.extend(tags(&response["Tags"])),
-        Err(error) => item.warn("setting-not-copied", format!("the tags are not copied: {}", error.message), ""),
+        Err(error) => item.warn(codes::SETTING_NOT_COPIED, format!("the tags are not copied: {}", error.message), ""),
     }
     let effect = Effect::between(Some(&existing), &desired);
-    migration.target.store(document::Kind::Certificate(desired), effect, item).await
+    if effect == Effect::Changed {
+        item.fields.push("tags".to_owned());
+        let document = document::Kind::Certificate(desired);
+        item.extend(migration.target.store(Kind::Certificate, &existing.id, document, None).await?);
+    }
+    Ok(effect)
 }
 
 async fn report_missing_key(migration: &Migration<'_>, arn: &str, domain: &str, item: &mut Item) {
@@ -70,7 +75,7 @@ async fn report_missing_key(migration: &Migration<'_>, arn: &str, domain: &str, 
         )
     };
     let message = format!("AWS does not provide the private key of the certificate for {}", names.join(", "));
-    item.warn("private-key-not-copied", message, format!("{first_step}; then migrate again"));
+    item.warn(codes::PRIVATE_KEY_NOT_COPIED, message, format!("{first_step}; then migrate with --functions keep"));
 }
 
 /// Creates a client certificate with the same ID, description and tags, and a new key.
@@ -99,7 +104,7 @@ async fn replace_client_certificate(migration: &Migration<'_>, id: &str, item: &
         "AWS does not provide the private key, so the copy is a different certificate, which backends do not trust yet";
     let hint =
         format!("add the output of `sluice client-certificate get {id} --pem` to the backends' trusted certificates");
-    item.warn("client-certificate-replaced", message, hint);
-    let effect = Effect::between(existing.as_ref(), &desired);
-    migration.target.store(document::Kind::ClientCertificate(desired), effect, item).await
+    item.warn(codes::CLIENT_CERTIFICATE_REPLACED, message, hint);
+    let subject = migration.subject(Kind::ClientCertificate, id);
+    migration.copy_document(&subject, desired, existing.as_ref(), document::Kind::ClientCertificate, item).await
 }

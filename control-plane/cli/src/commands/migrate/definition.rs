@@ -17,7 +17,10 @@ use super::{
     report::Item,
     stages::reject_encrypted,
 };
-use crate::error::{CliError, Exit};
+use crate::{
+    codes,
+    error::{CliError, Exit},
+};
 
 /// The import warnings that the migration report omits, because every AWS export causes them or they concern only AWS.
 const IRRELEVANT_WARNINGS: [&str; 2] = ["base-path-ignored", "aws-limit"];
@@ -40,7 +43,7 @@ impl Definition {
             // AWS cannot deploy a method without an integration, but some emulators export none.
             let message = "the export has no integrations, so the API's current definition is copied, including any \
                            undeployed changes";
-            item.warn("export-incomplete", message, "compare it with the deployed API");
+            item.warn(codes::EXPORT_INCOMPLETE, message, "compare it with the deployed API");
             current_definition(aws, api, item).await?
         };
         imported.rest_api = with_settings(imported.rest_api, api, item);
@@ -94,7 +97,7 @@ pub(super) fn report_warnings(warnings: Diagnostics, item: &mut Item) -> Result<
 fn with_settings(exported: RestApi, current: &RestApi, item: &mut Item) -> RestApi {
     if exported.policy.is_none() && current.policy.is_some() {
         let message = "the API has a resource policy that the stage's export lacks; the copy enforces it";
-        item.warn("policy-not-deployed", message, "");
+        item.warn(codes::POLICY_NOT_DEPLOYED, message, "");
     }
     RestApi {
         name: current.name.clone(),

@@ -1,19 +1,21 @@
 //! Copies the functions of a stage, and reports what else it needs from the cluster: VPC links, credentials and identities.
 
+mod vpc_links;
+
 use std::collections::BTreeSet;
 
 use sluice_model::protocol::Protocol;
 use sluice_openapi::ImportedApi;
 use sluice_proto::model::{Kind, RestApi, Stage};
 
+use self::vpc_links::Destination;
 use super::{
-    functions::{self, FunctionRef},
+    functions::{self, FunctionRef, location},
     migration::Migration,
     report::Item,
     route_definition::RouteDefinition,
-    vpc_links::{self, Destination},
 };
-use crate::error::CliError;
+use crate::{codes, error::CliError};
 
 const VPC_LINK: &str = "VPC_LINK";
 
@@ -77,29 +79,37 @@ impl<'a> Dependencies<'a> {
         }
     }
 
-    /// Updates `stage.lambda_credential`, which must be that of the stage's earlier copy.
+    /// Updates `stage.lambda_credential`, which must be that of the stage's earlier copy `existing`.
     pub(super) async fn provide(
         &self,
         migration: &mut Migration<'_>,
         stage: &mut Stage,
+        existing: Option<&Stage>,
         item: &mut Item,
     ) -> Result<(), CliError> {
         let uris: BTreeSet<_> = self.uris.iter().map(|(uri, _)| substituted(uri, stage)).collect();
         let links: BTreeSet<_> = self.vpc_links.iter().map(|(id, _)| substituted(id, stage)).collect();
         for name in uris.iter().chain(&links).filter_map(|text| unset_variable(text)) {
             let message = format!("stage variable {name} is not set, so requests that need it fail");
-            item.warn("stage-variable-missing", message, "set it on AWS, then migrate again");
+            item.warn(codes::STAGE_VARIABLE_MISSING, message, "set it on AWS, then migrate with --functions keep");
         }
         let functions: BTreeSet<_> = uris.iter().filter_map(|uri| FunctionRef::from_uri(uri)).collect();
         let functions: Vec<_> = functions.into_iter().filter(|one| unset_variable(one.arn).is_none()).collect();
-        if migration.function_flags.is_remote() {
+        if location::is_remote(migration, stage, existing).await? {
             functions::remote::configure(migration, stage, &functions, item);
             if !functions.is_empty() && Protocol::from_api(self.settings) == Protocol::WebSocket {
                 let message = "functions on Lambda cannot reach this cluster's connections with their role's key";
-                item.warn("connections-api", message, "see WebSocket connections on the manual's migration page");
+                item.warn(codes::CONNECTIONS_API, message, "see WebSocket connections on the manual's migration page");
             }
         } else {
+            migration.has_local_functions = true;
             copy_functions(migration, stage, &functions, item).await?;
+        }
+        if let Some(existing) = existing.filter(|existing| existing.lambda_credential != stage.lambda_credential) {
+            item.fields.push("lambdaCredential".to_owned());
+            if stage.lambda_credential.is_none() {
+                location::verify_move(migration, existing, stage, &functions).await?;
+            }
         }
         for text in &self.queue_settings {
             migration.event_sources.note_queues_in(&substituted(text, stage));
@@ -116,12 +126,12 @@ impl<'a> Dependencies<'a> {
             || uris.iter().any(|uri| uri.starts_with("arn:") && FunctionRef::from_uri(uri).is_none())
         {
             let message = "the API calls AWS services, and the IAM roles for those calls are not copied";
-            item.warn("role-not-copied", message, "provide access keys with `sluice credential create`");
+            item.warn(codes::ROLE_NOT_COPIED, message, "provide access keys with `sluice credential create`");
         }
         if self.uses_iam {
             let message = "methods with IAM authorization accept only this cluster's access keys; IAM users and roles are \
                            not copied";
-            item.warn("identities-not-copied", message, "create the callers with `sluice iam`");
+            item.warn(codes::IDENTITIES_NOT_COPIED, message, "create the callers with `sluice iam`");
         }
         report_access(self.settings, item);
         Ok(())
@@ -141,7 +151,7 @@ impl<'a> Dependencies<'a> {
                     "the API invokes functions as the role {name}, which is not copied, so functions with a policy deny it"
                 );
                 item.warn(
-                    "invocation-role-missing",
+                    codes::INVOCATION_ROLE_MISSING,
                     message,
                     "create the role here, and allow it lambda:InvokeFunction",
                 );
@@ -163,10 +173,11 @@ async fn copy_functions(
         if !functions::copy(migration, function).await? {
             has_all = false;
             let (code, effect) = match stage.lambda_credential {
-                Some(_) => {
-                    ("functions-remote", "the stage invokes all functions on Lambda until a later run finds it here")
-                }
-                None => ("function-missing", "requests that need it fail until it exists here"),
+                Some(_) => (
+                    codes::FUNCTIONS_REMOTE,
+                    "the stage invokes all functions on Lambda until a later run finds it here",
+                ),
+                None => (codes::FUNCTION_MISSING, "requests that need it fail until it exists here"),
             };
             let name = function.name;
             let hint = format!("create it with `sluice function create {name}`");
@@ -185,11 +196,11 @@ fn unset_variable(text: &str) -> Option<&str> {
 fn report_access(settings: &RestApi, item: &mut Item) {
     if settings.policy.is_some() {
         let message = "the resource policy is copied, but this cluster has no callers from other accounts";
-        item.warn("policy-review", message, "review its principals and its conditions on addresses and VPCs");
+        item.warn(codes::POLICY_REVIEW, message, "review its principals and its conditions on addresses and VPCs");
     }
     if settings.endpoint_configuration.iter().any(|endpoint| endpoint.types.iter().any(|kind| kind == "PRIVATE")) {
         let message = "the API is private, and its VPC endpoints are not copied";
-        item.warn("private-api", message, "see Private APIs on the manual's routing page");
+        item.warn(codes::PRIVATE_API, message, "see Private APIs on the manual's routing page");
     }
 }
 

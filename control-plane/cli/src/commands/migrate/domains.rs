@@ -3,6 +3,8 @@
 //! A domain whose certificate is missing is still copied, so that only the certificate remains to be provided. A domain
 //! whose trust store or security policy cannot be enforced is not.
 
+mod trust_stores;
+
 use std::collections::BTreeMap;
 
 use serde_json::Value;
@@ -17,9 +19,11 @@ use super::{
     migration::Migration,
     report::{Effect, Item, require_valid},
     stages::CopiedStages,
-    trust_stores,
 };
-use crate::error::{CliError, Exit};
+use crate::{
+    codes,
+    error::{CliError, Exit},
+};
 
 /// A domain on AWS, without its mappings and rules. `certificate_id` is the ARN.
 struct SourceDomain {
@@ -49,7 +53,7 @@ pub(super) async fn copy(migration: &mut Migration<'_>, stages: &CopiedStages) -
             && matches!(migration.target.find(Kind::DomainName, &[&name]).await, Ok(Some(_)))
         {
             let hint = format!("to stop serving it, run `sluice domain delete '{name}'`");
-            item.warn("copy-outdated", "the earlier copy of this domain is still served", hint);
+            item.warn(codes::COPY_OUTDATED, "the earlier copy of this domain is still served", hint);
         }
         migration.report.record(item, result)?;
     }
@@ -57,9 +61,11 @@ pub(super) async fn copy(migration: &mut Migration<'_>, stages: &CopiedStages) -
 }
 
 fn is_selected(migration: &Migration<'_>, source: &SourceDomain) -> bool {
-    let DomainName { mappings, routing_rules, .. } = &source.settings;
-    let mut apis = mappings.iter().map(|mapping| &mapping.api_id).chain(routing_rules.iter().map(|rule| &rule.api_id));
-    migration.selected_apis.is_empty() || apis.any(|id| migration.includes(id))
+    migration.selected_apis.is_empty() || api_ids(&source.settings).any(|id| migration.includes(id))
+}
+
+fn api_ids(domain: &DomainName) -> impl Iterator<Item = &String> {
+    domain.mappings.iter().map(|mapping| &mapping.api_id).chain(domain.routing_rules.iter().map(|rule| &rule.api_id))
 }
 
 /// Lists the domains of both versions of the API. Version 1 has more settings, so its view of a domain takes precedence.
@@ -161,38 +167,39 @@ async fn copy_domain(
         return Err(CliError::new(Exit::Failed, "security-not-enforced", message));
     }
     let mut domain = source.settings;
-    let mut existing = match migration.target.find(Kind::DomainName, &[&domain.domain_name]).await? {
+    let existing = match migration.target.find(Kind::DomainName, &[&domain.domain_name]).await? {
         Some(document::Kind::DomainName(existing)) => Some(existing),
         _ => None,
     };
+    let mut subject = migration.subject(Kind::DomainName, &domain.domain_name);
+    subject.is_part_of_unrecorded_copy = api_ids(&domain).any(|id| migration.unrecorded_apis.contains(id));
+    // A migration never turns mutual TLS off.
+    subject.retain_unless_set("mutualTlsAuthentication", domain.mutual_tls_authentication.as_ref());
+    // A domain that was created here to choose its security policy is no earlier copy.
+    subject.rules.overwrite |= existing.as_ref().is_some_and(|existing| api_ids(existing).next().is_none())
+        && tls_policy(domain.security_policy.as_deref()).is_none()
+        && !subject.is_part_of_unrecorded_copy
+        && !migration.records.has(Kind::DomainName, &domain.domain_name);
     choose_security_policy(&mut domain, existing.as_ref(), item)?;
     choose_certificate(migration, &mut domain, existing.as_ref(), item).await?;
     if let Some(settings) = &mut domain.mutual_tls_authentication {
         trust_stores::copy(migration, settings, trust).await?;
     }
     remove_unserved_routes(migration, &mut domain, stages, item).await?;
-    if let Some(existing) = &mut existing {
-        (domain.level, domain.created_date) = (existing.level, existing.created_date);
-        // A migration never turns mutual TLS off.
-        if domain.mutual_tls_authentication.is_none() {
-            domain.mutual_tls_authentication.clone_from(&existing.mutual_tls_authentication);
-        }
+    if let Some(existing) = &existing {
         // Version 1 has no mapping IDs, so the cluster generates them.
         for mapping in domain.mappings.iter_mut().filter(|mapping| mapping.id.is_empty()) {
             let same = existing.mappings.iter().find(|other| other.base_path == mapping.base_path);
             mapping.id = same.map(|same| same.id.clone()).unwrap_or_default();
         }
-        sort_routes(existing);
     }
-    sort_routes(&mut domain);
-    require_valid(check::domain::check(&domain))?;
-    let effect = Effect::between(existing.as_ref(), &domain);
-    migration.target.store(document::Kind::DomainName(domain), effect, item).await
-}
-
-fn sort_routes(domain: &mut DomainName) {
-    domain.mappings.sort_by(|one, other| one.base_path.cmp(&other.base_path));
-    domain.routing_rules.sort_by_key(|rule| rule.priority);
+    let Some(mut update) = migration.reconcile(&subject, domain, existing.as_ref(), item)? else {
+        return Ok(Effect::Skipped);
+    };
+    update.document.mappings.sort_by(|one, other| one.base_path.cmp(&other.base_path));
+    update.document.routing_rules.sort_by_key(|rule| rule.priority);
+    require_valid(check::domain::check(&update.document))?;
+    migration.store(&subject, update, document::Kind::DomainName, item).await
 }
 
 fn choose_security_policy(
@@ -206,7 +213,7 @@ fn choose_security_policy(
     domain.security_policy = existing.and_then(|existing| existing.security_policy.clone());
     if policy == "TLS_1_0" {
         item.warn(
-            "setting-not-copied",
+            codes::SETTING_NOT_COPIED,
             "the domain accepts TLS 1.0 and 1.1 on AWS, but Sluice requires TLS 1.2 or later",
             "",
         );
@@ -214,11 +221,11 @@ fn choose_security_policy(
         let message = format!(
             "Sluice cannot enforce the security policy {policy}, so the domain retains its policy in this cluster"
         );
-        item.warn("setting-not-copied", message, "");
+        item.warn(codes::SECURITY_POLICY_NOT_COPIED, message, "");
     } else {
         let message = format!(
             "Sluice cannot enforce the security policy {policy}; to use another one, run `sluice domain create {} \
-             --security-policy POLICY`, then migrate again",
+             --security-policy POLICY`, then migrate with --functions keep",
             domain.domain_name
         );
         return Err(CliError::new(Exit::Failed, "security-not-enforced", message));
@@ -247,10 +254,10 @@ async fn choose_certificate(
         let hint = if arn.is_empty() {
             format!("import one, then run `sluice domain set {} --certificate ID`", domain.domain_name)
         } else {
-            format!("provide the certificate {id}, then migrate again")
+            format!("provide the certificate {id}, then migrate with --functions keep")
         };
         item.warn(
-            "certificate-missing",
+            codes::CERTIFICATE_MISSING,
             "the domain has no certificate in this cluster, so it is not served over HTTPS",
             hint,
         );
@@ -271,7 +278,7 @@ async fn remove_unserved_routes(
         let is_served = is_copied || migration.target.find(kind, &key).await?.is_some();
         if !is_served {
             let message = format!("{route} is not copied, because its target {} is not", key.join("/"));
-            item.warn("stage-not-copied", message, "its requests go to the next rule or mapping that matches");
+            item.warn(codes::STAGE_NOT_COPIED, message, "its requests go to the next rule or mapping that matches");
         }
         Ok::<_, CliError>(is_served)
     };

@@ -4,6 +4,7 @@
 
 mod code;
 pub(super) mod event_sources;
+pub(super) mod location;
 mod qualifier_settings;
 mod recursion;
 pub(super) mod remote;
@@ -15,14 +16,18 @@ use sluice_model::{
     function::{has_policy, version_number},
     level::{FOURTH, leveled},
 };
-use sluice_proto::model::{Function, Kind, document};
+use sluice_proto::model::{Function, FunctionVersion, Kind, document};
 
 use super::{
     aws::NOT_FOUND,
     migration::Migration,
+    reconcile::Subject,
     report::{Effect, Item, require_valid},
 };
-use crate::error::{CliError, Exit};
+use crate::{
+    codes,
+    error::{CliError, Exit},
+};
 
 /// The tag with the ARN of the function that was copied.
 const SOURCE_TAG: &str = "sluice:migrated-from";
@@ -36,12 +41,14 @@ enum FunctionMode {
     Copy,
     /// Leave the functions on AWS Lambda, and invoke them there
     Remote,
+    /// Leave each stage's functions where they run now, and update the copies of those that run here
+    Keep,
 }
 
 #[derive(Debug, Default, Args)]
 pub(super) struct FunctionFlags {
     /// Where the copied stages run their functions
-    #[arg(long = "functions", value_enum, default_value_t, value_name = "MODE", conflicts_with = "skip_functions")]
+    #[arg(long = "functions", value_enum, default_value_t, value_name = "MODE")]
     mode: FunctionMode,
     /// With --functions remote, the credential that signs invocations [default: the stage's current one, or `lambda`]
     #[arg(long, value_name = "NAME")]
@@ -55,7 +62,7 @@ pub(super) struct FunctionFlags {
 }
 
 impl FunctionFlags {
-    pub(super) fn is_remote(&self) -> bool {
+    fn is_remote(&self) -> bool {
         self.mode == FunctionMode::Remote
     }
 
@@ -68,6 +75,9 @@ impl FunctionFlags {
             }
             (true, _) if !self.replaced.is_empty() => {
                 Err(CliError::usage("--replace-function cannot be used with --functions remote, which copies none"))
+            }
+            (true, _) if self.skip_functions => {
+                Err(CliError::usage("--skip-functions cannot be used with --functions remote, which copies none"))
             }
             (true, _) if level < FOURTH => {
                 let message = format!("--functions remote needs feature level 4, found {level}; upgrade all nodes");
@@ -135,7 +145,7 @@ pub(super) async fn copy(migration: &mut Migration<'_>, function: FunctionRef<'_
     let mut item = Item::new("Function", &id, name);
     let result = if exists && origin.is_none() && !may_replace {
         let message = "this cluster already has a function of this name, which is used without a comparison";
-        item.warn("function-local", message, format!("to copy the one on AWS, pass --replace-function {name}"));
+        item.warn(codes::FUNCTION_LOCAL, message, format!("to copy the one on AWS, pass --replace-function {name}"));
         Ok(Effect::Skipped)
     } else {
         copy_function(migration, function, existing, &mut item).await
@@ -160,58 +170,71 @@ async fn copy_function(
 ) -> Result<Effect, CliError> {
     let mut desired = match source::read(migration, function, item).await {
         Err(error) if error.code == code::NOT_EXPORTED => {
-            item.warn(code::NOT_EXPORTED, error.message, "");
+            item.warn(codes::CODE_NOT_EXPORTED, error.message, "");
             return Ok(Effect::Skipped);
         }
         desired => desired?,
     };
     desired.tags.insert(SOURCE_TAG.to_owned(), function.arn.to_owned());
+    let mut subject = migration.subject(Kind::Function, function.name);
+    subject.rules.overwrite |= migration.function_flags.replaced.iter().any(|name| name == function.name);
     if let Some(existing) = &existing {
-        retain_local_state(&mut desired, existing);
+        retain_local_state(&mut desired, existing, &mut subject);
     }
     desired.event_source_mappings.retain(|mapping| {
-        migration.check_level_4(&format!("the mapping of {}", mapping.event_source_arn), "migrate again", item)
+        migration.check_level_4(
+            &format!("the mapping of {}", mapping.event_source_arn),
+            "migrate with --functions keep",
+            item,
+        )
     });
     event_sources::merge(&mut desired, existing.as_ref(), item);
     qualifier_settings::copy(migration, function.arn, &mut desired, existing.as_ref(), item).await?;
     recursion::copy(migration, function.arn, &mut desired, existing.as_ref(), item).await;
+    let had_policy = existing.as_ref().is_some_and(has_policy);
+    let local = existing.map(comparable);
+    let Some(mut update) = migration.reconcile(&subject, comparable(desired), local.as_ref(), item)? else {
+        return Ok(Effect::Skipped);
+    };
+    // Revoking the last permission on AWS must not open the function to every API.
+    if had_policy && !has_policy(&update.document) {
+        update.document.policy = Some(EMPTY_POLICY.to_owned());
+    }
     let owner = function.arn.split(':').nth(4).unwrap_or_default();
-    if !has_policy(&desired) {
+    if !has_policy(&update.document) {
         let message = "the function has no resource policy, so every API of this cluster can invoke it";
-        item.warn("function-unrestricted", message, "restrict it with `aws lambda add-permission`");
+        item.warn(codes::FUNCTION_UNRESTRICTED, message, "restrict it with `aws lambda add-permission`");
     } else if !migration.aws_account().own_ids().any(|id| id == owner) {
         let message = format!("the function's policy is for account {owner}, so it may deny this cluster's APIs");
-        item.warn("account-differs", message, format!("run `sluice account set --account-id {owner}`"));
+        item.warn(codes::ACCOUNT_DIFFERS, message, format!("run `sluice account set --account-id {owner}`"));
     }
-    let desired = leveled(desired);
-    require_valid(sluice_model::check::function::check(&desired).into_messages())?;
-    let effect = Effect::between(existing.map(comparable).as_ref(), &comparable(desired.clone()));
-    migration.target.store(document::Kind::Function(desired), effect, item).await
+    update.document = leveled(update.document);
+    require_valid(sluice_model::check::function::check(&update.document).into_messages())?;
+    migration.store(&subject, update, document::Kind::Function, item).await
 }
 
-fn retain_local_state(desired: &mut Function, existing: &Function) {
-    if desired.tags.get(SOURCE_TAG) == existing.tags.get(SOURCE_TAG) {
-        // Other stages may call the versions that were copied earlier, and only their policies can change.
-        let mut versions = existing.versions.clone();
-        for (number, version) in std::mem::take(&mut desired.versions) {
-            let policy = version.policy.clone();
-            versions.entry(number).or_insert(version).policy = policy;
-        }
-        desired.versions = versions;
-        desired.provisioned_concurrent_executions = existing.provisioned_concurrent_executions;
-        // AWS's default is no limit, so one that was set here remains. A 0 was AWS's, and disabled the function.
-        let local_limit = existing.reserved_concurrent_executions.filter(|limit| *limit > 0);
-        desired.reserved_concurrent_executions = desired.reserved_concurrent_executions.or(local_limit);
+fn retain_local_state(desired: &mut Function, existing: &Function, subject: &mut Subject) {
+    if desired.tags.get(SOURCE_TAG) != existing.tags.get(SOURCE_TAG) {
+        return;
     }
-    // Revoking the last permission on AWS must not open the function to every API.
-    if has_policy(existing) && !has_policy(desired) {
-        desired.policy = Some(EMPTY_POLICY.to_owned());
+    // Other stages may call the versions that were copied earlier, and only their policies can change.
+    for (number, version) in &existing.versions {
+        let source = desired.versions.remove(number);
+        subject.retain_unless_set(&format!("versions.{number}"), source.as_ref());
+        let policy = source.map_or_else(|| version.policy.clone(), |source| source.policy);
+        desired.versions.insert(number.clone(), FunctionVersion { policy, ..version.clone() });
+    }
+    desired.provisioned_concurrent_executions = existing.provisioned_concurrent_executions;
+    // AWS's default is no limit, so one that was set here remains. A 0 may have been AWS's, and disabled the function.
+    if existing.reserved_concurrent_executions.is_some_and(|limit| limit > 0) {
+        subject.retain_unless_set("reservedConcurrentExecutions", desired.reserved_concurrent_executions);
     }
 }
 
-/// Clears the fields that the cluster maintains.
+/// Clears the fields that the cluster maintains, and the policy that stands for none on AWS.
 fn comparable(mut function: Function) -> Function {
     function.event_invoke_configs.values_mut().for_each(|config| config.last_modified = None);
+    function.policy.take_if(|policy| *policy == EMPTY_POLICY);
     function.layers.iter_mut().for_each(|layer| layer.code = None);
     function.event_source_mappings = function.event_source_mappings.iter().map(with_defaults).collect();
     Function {

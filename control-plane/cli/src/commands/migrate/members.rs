@@ -6,7 +6,7 @@ use serde::de::DeserializeOwned;
 use serde_json::{Map, Value};
 
 use super::report::Item;
-use crate::error::CliError;
+use crate::{codes, error::CliError};
 
 /// Members that describe an object's state in AWS and are not settings.
 const STATE_MEMBERS: [&str; 13] = [
@@ -75,7 +75,7 @@ pub(super) fn to_document<D: DeserializeOwned>(mut object: Value, item: &mut Ite
         members.retain(|name, _| {
             let is_known = has_field::<D>(name);
             if !is_known {
-                item.warn("setting-not-copied", format!("Sluice has no setting `{name}`, so it is not copied"), "");
+                item.warn(codes::SETTING_UNKNOWN, format!("Sluice has no setting `{name}`, so it is not copied"), "");
             }
             is_known
         });

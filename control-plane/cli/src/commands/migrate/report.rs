@@ -2,10 +2,11 @@
 
 use std::collections::BTreeMap;
 
-use serde_json::{Value, json};
-use sluice_model::Diagnostic;
+use serde_json::json;
+use sluice_model::{Code, Diagnostic};
 
 use crate::{
+    codes,
     error::{CliError, Exit, diagnostic_json, diagnostic_text},
     output::{
         Output, table,
@@ -13,15 +14,28 @@ use crate::{
     },
 };
 
-const COLUMNS: [Column; 4] =
-    [column("KIND", "kind"), column("NAME", "name"), column("EFFECT", "effect"), column("ID", "id")];
+const COLUMNS: [Column; 5] = [
+    column("KIND", "kind"),
+    column("NAME", "name"),
+    column("EFFECT", "effect"),
+    column("ID", "id"),
+    column("FIELDS", "fieldList"),
+];
+/// The codes that `check` distinguishes by their effect, and that this report has under one released name.
+const OMITTED_SETTINGS: [Code; 5] = [
+    codes::FUNCTION_FEATURE_UNSUPPORTED,
+    codes::FUNCTION_SETTING_MISSING,
+    codes::SECURITY_POLICY_NOT_COPIED,
+    codes::SETTING_UNKNOWN,
+    codes::VPC_NOT_COPIED,
+];
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(super) enum Effect {
     Created,
     Changed,
     Unchanged,
-    /// Not copied, because there is nothing to copy or AWS does not export it.
+    /// Not copied, because there is nothing to copy, AWS does not export it, or the copy was deleted here.
     Skipped,
     Failed,
 }
@@ -55,6 +69,10 @@ pub(crate) struct Item {
     pub(crate) id: String,
     pub(crate) name: String,
     pub(crate) diagnostics: Vec<Diagnostic>,
+    /// The fields that take their new values from AWS.
+    pub(super) fields: Vec<String>,
+    /// The fields that were changed only in the cluster.
+    retained: Vec<String>,
     outcome: WriteOutcome,
 }
 
@@ -72,12 +90,23 @@ impl Item {
             id: id.to_owned(),
             name: name.to_owned(),
             diagnostics: Vec::new(),
+            fields: Vec::new(),
+            retained: Vec::new(),
             outcome: WriteOutcome::default(),
         }
     }
 
-    pub(super) fn warn(&mut self, code: &'static str, message: impl Into<String>, hint: impl Into<String>) {
+    pub(super) fn warn(&mut self, code: Code, message: impl Into<String>, hint: impl Into<String>) {
         self.add([Diagnostic::warning(code, "", message).hint(hint)]);
+    }
+
+    /// Lists fields that were changed only in the cluster.
+    pub(super) fn retain(&mut self, fields: Vec<String>) {
+        if !fields.is_empty() {
+            let message = format!("changed only here, and retained: {}", fields.join(", "));
+            self.warn(codes::LOCAL_CHANGE_RETAINED, message, "");
+        }
+        self.retained.extend(fields);
     }
 
     /// Adds diagnostics whose paths are relative to the object.
@@ -140,8 +169,53 @@ impl Report {
         outcome.error.filter(|error| !depends_on_cluster(&error.code)).map_or(result, Err)
     }
 
-    pub(super) fn add(&mut self, item: Item, effect: Effect) {
+    pub(super) fn add(&mut self, mut item: Item, effect: Effect) {
+        if effect != Effect::Changed {
+            item.fields.clear();
+        }
         self.items.push((item, effect));
+    }
+
+    /// Adds the changes of an earlier part of the run, whose objects this report has as they were afterwards.
+    pub(super) fn include_changes(&mut self, earlier: Self) {
+        let positions = self.items.iter().enumerate();
+        let positions: BTreeMap<_, _> =
+            positions.map(|(index, (item, _))| ((item.kind, item.id.clone()), index)).collect();
+        for (mut old, old_effect) in earlier.items {
+            let is_written = matches!(old_effect, Effect::Created | Effect::Changed);
+            let Some(&index) = positions.get(&(old.kind, old.id.clone())) else {
+                self.items.extend(is_written.then_some((old, old_effect)));
+                continue;
+            };
+            let (item, effect) = &mut self.items[index];
+            // These report an action. The others describe a state that has changed since.
+            let actions = [codes::KEY_DISABLED.name(), codes::KEY_REMOVED.name(), codes::CLOSED.name()];
+            old.diagnostics.retain(|one| actions.contains(&&*one.code) && !item.diagnostics.contains(one));
+            item.diagnostics.append(&mut old.diagnostics);
+            if is_written && *effect != Effect::Failed {
+                *effect = old_effect;
+                item.fields.retain(|field| old_effect == Effect::Changed && !old.fields.contains(field));
+                item.fields.append(&mut old.fields);
+            }
+        }
+    }
+
+    pub(super) fn has_failed(&self, kind: &str, name: &str) -> bool {
+        self.items.iter().any(|(item, effect)| *effect == Effect::Failed && item.kind == kind && item.name == name)
+    }
+
+    pub(super) fn is_empty(&self) -> bool {
+        self.items.is_empty()
+    }
+
+    pub(super) fn diagnostics(&self) -> Vec<sluice_proto::model::Diagnostic> {
+        let convert = |mut diagnostic: Diagnostic| {
+            if OMITTED_SETTINGS.iter().any(|code| code.name() == diagnostic.code) {
+                diagnostic.code = codes::SETTING_NOT_COPIED.into();
+            }
+            diagnostic.into()
+        };
+        self.items.iter().flat_map(|(item, _)| item.diagnostics.iter().cloned()).map(convert).collect()
     }
 
     /// Records the outcome for one object.
@@ -179,21 +253,32 @@ impl Report {
     }
 
     pub(super) fn print(&self, output: Output, dry_run: bool) {
-        let row = |(item, effect): &(Item, Effect)| json!({"kind": item.kind, "name": item.name, "id": item.id, "effect": effect.as_str()});
-        let rows: Vec<Value> = self.items.iter().map(row).collect();
-        let diagnostics = self.items.iter().flat_map(|(item, _)| item.diagnostics.iter().cloned());
-        let diagnostics: Vec<sluice_proto::model::Diagnostic> = diagnostics.map(Into::into).collect();
+        let mut rows = Vec::new();
+        let mut lines = Vec::new();
+        for (item, effect) in &self.items {
+            let mut fields = item.fields.clone();
+            fields.sort();
+            let mut row = json!({
+                "kind": item.kind,
+                "name": item.name,
+                "id": item.id,
+                "effect": effect.as_str(),
+                "fields": fields,
+                "retained": item.retained,
+            });
+            rows.push(row.clone());
+            row["fieldList"] = fields.join(", ").into();
+            lines.push(row);
+        }
+        let diagnostics = self.diagnostics();
         let counts = Effect::ALL.map(|effect| format!("{} {}", self.count(effect), effect.as_str())).join(", ");
         let mut sections = vec![
-            table::lines(&COLUMNS, &rows),
+            table::lines(&COLUMNS, &lines),
             diagnostics.iter().map(diagnostic_text).collect::<Vec<_>>().join("\n"),
             if dry_run { format!("{counts} (dry run: nothing was changed)") } else { counts },
         ];
         sections.retain(|section| !section.is_empty());
         let diagnostics: Vec<_> = diagnostics.iter().map(diagnostic_json).collect();
-        if self.items.is_empty() {
-            output.note("warning: no API was found; check --region and --profile");
-        }
         output.either(&json!({"dryRun": dry_run, "items": rows, "diagnostics": diagnostics}), &sections.join("\n\n"));
     }
 }

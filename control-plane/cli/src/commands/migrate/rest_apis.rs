@@ -9,9 +9,9 @@ use super::{
     members::{text, to_document},
     migration::Migration,
     report::{Effect, Item},
-    stages::{self, CopiedStages, LocalApi},
+    stages::{self, CopiedStages, IMPORTING, LocalApi},
 };
-use crate::{client::resource_kind::put, error::CliError};
+use crate::{client::resource_kind::put, codes, error::CliError};
 
 pub(super) async fn copy(migration: &mut Migration<'_>, apis: Vec<Value>) -> Result<CopiedStages, CliError> {
     let mut copied = CopiedStages::new();
@@ -49,7 +49,7 @@ async fn copy_api(
             stages::report_outdated(migration.target, &api.id, &name, &mut stage_item).await;
         }
         let effect = migration.report.record(stage_item, result)?;
-        if effect != Effect::Failed {
+        if !matches!(effect, Effect::Failed | Effect::Skipped) {
             copied.insert((api.id.clone(), name));
         }
         effects.push(effect);
@@ -75,36 +75,58 @@ async fn copy_stage(
 ) -> Result<Effect, CliError> {
     let target = migration.target;
     let mut stage: Stage = to_document(object, item)?;
-    let existing = match target.find(Kind::Stage, &[&api.id, &stage.stage_name]).await? {
-        Some(document::Kind::Stage(existing)) => Some(existing),
-        _ => None,
-    };
+    let existing = stages::find(target, &api.id, &stage.stage_name).await?;
     stages::check_settings(migration, &mut stage, item)?;
     let definition = Definition::read(migration.aws, api, &stage, item).await?;
-    stage.lambda_credential = existing.as_ref().and_then(|existing| existing.lambda_credential.clone());
-    Dependencies::from_rest_api(&definition.api).provide(migration, &mut stage, item).await?;
-
     let deployment = stages::deployment(&api.id, definition.deployment_id(), &stage);
-    let desired = stages::desired_stage(stage, &deployment, existing.clone().unwrap_or_default());
-    let effect = Effect::between(existing.as_ref(), &desired);
-    if effect == Effect::Unchanged {
-        return Ok(effect);
-    }
-    let mut operations = Vec::new();
-    if target.find(Kind::Deployment, &[&api.id, &deployment.id]).await?.is_none() {
+    let Some(update) = stages::reconcile(migration, stage, &deployment, existing.as_ref(), item).await? else {
+        return Ok(Effect::Skipped);
+    };
+    let mut desired = update.document;
+    let is_new = desired.deployment_id == deployment.id
+        && target.find(Kind::Deployment, &[&api.id, &deployment.id]).await?.is_none();
+    if is_new {
         local.check_replaceable(&api.id)?;
-        if target.find(Kind::RestApi, &[&api.id]).await?.is_none() {
-            // An import cannot choose the ID of a new API.
-            let empty = RestApi { id: api.id.clone(), name: api.name.clone(), ..RestApi::default() };
-            target.change(vec![put(document::Kind::RestApi(empty), Some(0))]).await?;
-        }
-        reserve_authorizer_ids(migration, &api.id, &definition.api.authorizers, item).await?;
-        target.import(&api.id, &api.name, definition.file).await?;
-        operations.push(put(document::Kind::Deployment(deployment), Some(0)));
     }
-    operations.push(put(document::Kind::Stage(desired), None));
-    stages::commit(target, operations, item).await?;
+    Dependencies::from_rest_api(&definition.api).provide(migration, &mut desired, existing.as_ref(), item).await?;
+
+    let effect = Effect::between(existing.as_ref(), &desired);
+    let mut operations = Vec::new();
+    let mut records = vec![update.record];
+    if is_new {
+        migration.commit(Vec::new(), &[stages::import_record(&api.id, IMPORTING)]).await?;
+        let imported = import(migration, api, definition, item).await;
+        target.find(Kind::RestApi, &[&api.id]).await?;
+        migration
+            .commit(Vec::new(), &[stages::import_record(&api.id, target.version(Kind::RestApi, &[&api.id]))])
+            .await?;
+        imported?;
+        operations.push(put(document::Kind::Deployment(deployment), Some(0)));
+        records.push(stages::import_record(&api.id, Value::Null));
+    }
+    if effect != Effect::Unchanged {
+        let name = desired.stage_name.clone();
+        operations.push(target.put(Kind::Stage, &[&api.id, &name], document::Kind::Stage(desired)));
+    }
+    stages::commit(migration, operations, &records, item).await?;
     Ok(effect)
+}
+
+/// Makes `definition` the editable one.
+async fn import(
+    migration: &Migration<'_>,
+    api: &RestApi,
+    definition: Definition,
+    item: &mut Item,
+) -> Result<(), CliError> {
+    let target = migration.target;
+    if target.find(Kind::RestApi, &[&api.id]).await?.is_none() {
+        // An import cannot choose the ID of a new API.
+        let empty = RestApi { id: api.id.clone(), name: api.name.clone(), ..RestApi::default() };
+        target.change(vec![put(document::Kind::RestApi(empty), Some(0))]).await?;
+    }
+    reserve_authorizer_ids(migration, &api.id, &definition.api.authorizers, item).await?;
+    target.import(&api.id, &api.name, definition.file).await
 }
 
 /// Creates the Lambda authorizers with their IDs on AWS, which the policies of their functions name. An import matches
@@ -135,7 +157,11 @@ async fn reserve_authorizer_ids(
             Some(local_id) if local_id != id => {
                 let message =
                     format!("authorizer {name} has the ID {local_id} here, so a permission for {id} does not cover it");
-                item.warn("authorizer-id-differs", message, "delete the API here, then migrate again");
+                item.warn(
+                    codes::AUTHORIZER_ID_DIFFERS,
+                    message,
+                    "delete the API here, then migrate with --functions keep and --overwrite",
+                );
             }
             Some(_) => {}
         }

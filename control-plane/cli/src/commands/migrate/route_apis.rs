@@ -14,6 +14,7 @@ use super::{
 };
 use crate::{
     client::resource_kind::put,
+    codes,
     error::{CliError, Exit},
 };
 
@@ -88,39 +89,51 @@ async fn copy_stage(
     let mut stage = convert_stage(object, item)?;
     stages::check_settings(migration, &mut stage, item)?;
     let mut others = stages::local_stages(target, api_id).await?;
-    let existing =
-        others.iter().position(|other| other.stage_name == stage.stage_name).map(|index| others.remove(index));
+    others.retain(|other| other.stage_name != stage.stage_name);
+    let existing = stages::find(target, api_id, &stage.stage_name).await?;
     let Some(mut definition) = served_definition(migration, current, &stage, item).await? else {
         let message = "the stage serves no routes on AWS, so it is not copied";
         if existing.is_some() {
             return Err(CliError::new(Exit::Failed, "not-deployed", message));
         }
-        item.warn("not-deployed", message, "deploy the API to it on AWS first");
+        item.warn(codes::NOT_DEPLOYED, message, "deploy the API to it on AWS first");
         return Ok(Effect::Skipped);
     };
     stages::reject_encrypted(definition.integrations.iter().flat_map(|integration| &integration.request_parameters))?;
-    stage.lambda_credential = existing.as_ref().and_then(|existing| existing.lambda_credential.clone());
-    Dependencies::from_route_api(&definition).provide(migration, &mut stage, item).await?;
-
     let deployment = stages::deployment(api_id, definition.deployment_id(), &stage);
+    let Some(update) = stages::reconcile(migration, stage, &deployment, existing.as_ref(), item).await? else {
+        return Ok(Effect::Skipped);
+    };
+    let mut desired = update.document;
+    let serves_copy = desired.deployment_id == deployment.id;
+    let is_new = serves_copy && target.find(Kind::Deployment, &[api_id, &deployment.id]).await?.is_none();
+    let is_current = existing.as_ref().is_some_and(|old| old.auto_deploy() && old.deployment_id == deployment.id);
+    let needs_definition = is_new || (serves_copy && desired.auto_deploy() && !is_current);
+    if needs_definition {
+        local.check_replaceable(api_id)?;
+    }
+    Dependencies::from_route_api(&definition).provide(migration, &mut desired, existing.as_ref(), item).await?;
+
     // The region is not part of the deployment's ID, and an earlier copy retains its own.
     let region = &migration.aws.region;
     if !local.exists
         && Protocol::from_api(&definition.api) == Protocol::Http
         && region != migration.aws_account().region()
-        && migration.check_level_4(&format!("the API's region {region}"), "delete the copy and migrate again", item)
+        && migration.check_level_4(
+            &format!("the API's region {region}"),
+            "delete the copy, and migrate with --functions keep and --overwrite",
+            item,
+        )
     {
         definition.api.region = Some(region.clone());
     }
-    let desired = stages::desired_stage(stage, &deployment, existing.clone().unwrap_or_default());
     let effect = Effect::between(existing.as_ref(), &desired);
     if effect == Effect::Unchanged {
-        return Ok(effect);
+        return stages::commit(migration, Vec::new(), &[update.record], item).await.map(|()| effect);
     }
-    let is_new = target.find(Kind::Deployment, &[api_id, &deployment.id]).await?.is_none();
-    let (mut operations, mut restoration) = (Vec::new(), Vec::new());
-    if is_new || desired.auto_deploy() {
-        local.check_replaceable(api_id)?;
+    let mut operations = Vec::new();
+    let mut restoration = Vec::new();
+    if needs_definition {
         let editable = RouteDefinition::read_local(target, api_id).await?;
         operations = definition.operations_to_replace(&editable);
         // Otherwise the stages with `autoDeploy` would get this stage's definition.
@@ -129,13 +142,15 @@ async fn copy_stage(
         }
     }
     operations.extend(is_new.then(|| put(document::Kind::Deployment(deployment), Some(0))));
+    let mut expected_version = Some(target.version(Kind::Stage, &[api_id, &desired.stage_name]));
     if desired.auto_deploy() && existing.is_some() {
         // The deployment of an existing stage can be chosen only while `autoDeploy` is off.
-        operations.push(put(document::Kind::Stage(Stage { auto_deploy: Some(false), ..desired.clone() }), None));
+        let manual = Stage { auto_deploy: Some(false), ..desired.clone() };
+        operations.push(put(document::Kind::Stage(manual), expected_version.take()));
     }
-    operations.push(put(document::Kind::Stage(desired), None));
+    operations.push(put(document::Kind::Stage(desired), expected_version));
     operations.extend(restoration);
-    stages::commit(target, operations, item).await?;
+    stages::commit(migration, operations, &[update.record], item).await?;
     Ok(effect)
 }
 
@@ -156,7 +171,7 @@ async fn served_definition(
         reject_detached_authorizer(current)?;
         let message = "AWS does not export the deployments of WebSocket APIs, so the API's current definition is copied, \
                        including any undeployed changes";
-        item.warn("undeployed-changes-included", message, "check the authorization of the $connect route");
+        item.warn(codes::UNDEPLOYED_CHANGES_INCLUDED, message, "check the authorization of the $connect route");
         current.clone()
     };
     Ok(definition.routes.iter().any(|route| route.target.is_some()).then_some(definition))
@@ -178,7 +193,7 @@ fn reject_detached_authorizer(current: &RouteDefinition) -> Result<(), CliError>
 fn convert_stage(mut object: Value, item: &mut Item) -> Result<Stage, CliError> {
     if object["autoDeploy"] == true && !serves_current_definition(&object) {
         let message = "the last automatic deployment failed on AWS, so autoDeploy is off in the copy";
-        item.warn("setting-not-copied", message, "correct the API on AWS, then migrate again");
+        item.warn(codes::SETTING_NOT_COPIED, message, "correct the API on AWS, then migrate with --functions keep");
         object["autoDeploy"] = false.into();
     }
     rename(&mut object, &[("stageVariables", "variables")]);

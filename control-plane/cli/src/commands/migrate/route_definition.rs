@@ -20,11 +20,12 @@ use super::{
     aws::{AwsClient, OTHER_ERROR},
     definition::{invalid, report_warnings},
     members::{rename, take, text, to_document, values_mut},
-    migration::{Target, deletion},
     report::Item,
+    target::{Target, deletion},
 };
 use crate::{
     client::resource_kind::put,
+    codes,
     error::{CliError, Exit},
 };
 
@@ -74,7 +75,7 @@ impl RouteDefinition {
             let models = match source.list(&["models"], "modelId").await {
                 // moto cannot list models. A route that uses a missing one is rejected by the cluster.
                 Err(error) if error.code == OTHER_ERROR => {
-                    item.warn("setting-not-copied", format!("the models are not copied: {}", error.message), "");
+                    item.warn(codes::SETTING_NOT_COPIED, format!("the models are not copied: {}", error.message), "");
                     Vec::new()
                 }
                 models => models?,

@@ -2,7 +2,7 @@
 
 use std::collections::BTreeSet;
 
-use serde_json::Value;
+use serde_json::{Value, json};
 use sluice_model::native_settings;
 use sluice_proto::{
     admin::operation,
@@ -13,11 +13,17 @@ use sluice_waf::id_from_arn;
 use super::{
     ROUTE_FAILS, certificates,
     members::{optional_text, text},
-    migration::{Migration, Target},
+    migration::Migration,
+    reconcile::Update,
+    records::RecordUpdate,
     report::{Effect, Item},
+    target::Target,
     web_acls,
 };
-use crate::error::{CliError, Exit};
+use crate::{
+    codes,
+    error::{CliError, Exit},
+};
 
 /// The API IDs and names of the stages that match AWS after the migration.
 pub(super) type CopiedStages = BTreeSet<(String, String)>;
@@ -25,10 +31,15 @@ pub(super) type CopiedStages = BTreeSet<(String, String)>;
 /// The codes of commit warnings to ignore, because the `dependencies` module already adds them to the migration report.
 const DEPENDENCY_WARNINGS: [&str; 3] = ["function-missing", "vpc-link-missing", "vpc-link-unmapped"];
 
+/// The start of the description of a copied deployment.
+const COPY_DESCRIPTION: &str = "Copy of AWS deployment";
+/// Stands for the version of an API while a run imports its definition.
+pub(super) const IMPORTING: &str = "importing";
+
 /// An API in the cluster before its stages are copied.
 pub(super) struct LocalApi {
     pub(super) exists: bool,
-    /// Whether the definition has undeployed changes that must not be replaced.
+    /// Whether the definition has changes of this cluster that must not be replaced.
     is_protected: bool,
 }
 
@@ -44,26 +55,30 @@ impl LocalApi {
         for Stage { stage_name: name, .. } in local_stages(target, api_id).await? {
             if !source_stages.iter().any(|stage| text(stage, "stageName") == name) {
                 let message = format!("stage {name} does not exist on AWS, but Sluice still serves it");
-                item.warn("not-in-aws", message, format!("delete it with `sluice stage delete {api_id} '{name}'`"));
+                item.warn(
+                    codes::NOT_IN_AWS,
+                    message,
+                    format!("delete it with `sluice stage delete {api_id} '{name}'`"),
+                );
             }
         }
         if source_stages.is_empty() {
-            item.warn("not-deployed", "the API has no stage, so it is not copied", "deploy it on AWS first");
+            item.warn(codes::NOT_DEPLOYED, "the API has no stage, so it is not copied", "deploy it on AWS first");
         }
         Ok(Self {
             exists: target.find(Kind::RestApi, &[api_id]).await?.is_some(),
-            is_protected: !migration.overwrite && target.has_undeployed_changes(api_id).await?,
+            is_protected: !migration.overwrite && has_local_definition(migration, api_id).await?,
         })
     }
 
-    /// Fails if replacing the definition would discard undeployed changes.
+    /// Fails if replacing the definition would discard changes that were made here.
     pub(super) fn check_replaceable(&self, api_id: &str) -> Result<(), CliError> {
         if !self.is_protected {
             return Ok(());
         }
         let message = format!(
-            "the API has undeployed changes in this cluster, which the copy would discard; review them with \
-             `sluice deployment diff {api_id}`, then pass --overwrite"
+            "the API's definition has changes in this cluster, which the copy would discard; review them with \
+             `sluice deployment diff {api_id}` and `sluice deployment list {api_id}`, then pass --overwrite"
         );
         Err(CliError::new(Exit::Failed, "local-changes", message))
     }
@@ -79,6 +94,40 @@ impl LocalApi {
     }
 }
 
+/// Returns whether the editable definition of an API was changed here. A deployed change counts too, because the next deployment
+/// would otherwise undo it.
+async fn has_local_definition(migration: &Migration<'_>, api_id: &str) -> Result<bool, CliError> {
+    let target = migration.target;
+    if target.find(Kind::RestApi, &[api_id]).await?.is_none() {
+        return Ok(false);
+    }
+    let imported = &migration.records.digests(Kind::RestApi, api_id)["version"];
+    if imported == IMPORTING || *imported == target.version(Kind::RestApi, &[api_id]) {
+        return Ok(false);
+    }
+    for found in target.list(Kind::Deployment, &[api_id]).await? {
+        if let document::Kind::Deployment(deployment) = found
+            && deployment.description().starts_with(COPY_DESCRIPTION)
+            && target.has_definition_of(api_id, &deployment.id).await?
+        {
+            return Ok(false);
+        }
+    }
+    Ok(true)
+}
+
+/// Records the `version` that an import gave an API, so that a run which ends before the deployment leaves no local changes.
+pub(super) fn import_record(api_id: &str, version: impl Into<Value>) -> RecordUpdate {
+    RecordUpdate::new(Kind::RestApi, api_id, json!({"version": version.into()}))
+}
+
+pub(super) async fn find(target: &Target, api_id: &str, name: &str) -> Result<Option<Stage>, CliError> {
+    match target.find(Kind::Stage, &[api_id, name]).await? {
+        Some(document::Kind::Stage(stage)) => Ok(Some(stage)),
+        _ => Ok(None),
+    }
+}
+
 pub(super) async fn local_stages(target: &Target, api_id: &str) -> Result<Vec<Stage>, CliError> {
     let found = target.list(Kind::Stage, &[api_id]).await?.into_iter();
     Ok(found.filter_map(|found| if let document::Kind::Stage(stage) = found { Some(stage) } else { None }).collect())
@@ -88,7 +137,7 @@ pub(super) async fn local_stages(target: &Target, api_id: &str) -> Result<Vec<St
 pub(super) async fn report_outdated(target: &Target, api_id: &str, name: &str, item: &mut Item) {
     if let Ok(Some(_)) = target.find(Kind::Stage, &[api_id, name]).await {
         let hint = format!("to stop serving it, run `sluice stage delete {api_id} '{name}'`");
-        item.warn("copy-outdated", "the earlier copy of this stage is still served", hint);
+        item.warn(codes::COPY_OUTDATED, "the earlier copy of this stage is still served", hint);
     }
 }
 
@@ -97,18 +146,23 @@ pub(super) fn deployment(api_id: &str, id: String, source: &Stage) -> Deployment
     Deployment {
         id,
         api_id: api_id.to_owned(),
-        description: Some(format!("Copy of AWS deployment {}", source.deployment_id)),
+        description: Some(format!("{COPY_DESCRIPTION} {}", source.deployment_id)),
         allow_invalid_integrations: Some(true),
         ..Deployment::default()
     }
 }
 
 /// Commits the operations for one stage, and reports the cluster's warnings.
-pub(super) async fn commit(target: &Target, operations: Vec<operation::Kind>, item: &mut Item) -> Result<(), CliError> {
-    let mut warnings = target.change(operations).await?;
+pub(super) async fn commit(
+    migration: &Migration<'_>,
+    operations: Vec<operation::Kind>,
+    records: &[RecordUpdate],
+    item: &mut Item,
+) -> Result<(), CliError> {
+    let mut warnings = migration.commit(operations, records).await?;
     if !warnings.is_empty() {
         // The stage is copied even if its problems cannot be read.
-        let mut invalid = target.problems().await.unwrap_or_default();
+        let mut invalid = migration.target.problems().await.unwrap_or_default();
         invalid.retain(|problem| problem.code == "integration-invalid");
         for warning in &mut warnings {
             let is_cause = |(field, message): (&str, &str)| warning.at.ends_with(field) && warning.message == message;
@@ -163,7 +217,7 @@ pub(super) fn check_settings(migration: &Migration<'_>, stage: &mut Stage, item:
     if let Some(id) = stage.client_certificate_id.take_if(is_missing) {
         let message =
             format!("client certificate {id} is not copied, so backends that require it will reject requests");
-        item.warn("client-certificate-not-copied", message, "");
+        item.warn(codes::CLIENT_CERTIFICATE_NOT_COPIED, message, "");
     }
     if let Some(canary) = &stage.canary_settings {
         let message = format!(
@@ -171,24 +225,49 @@ pub(super) fn check_settings(migration: &Migration<'_>, stage: &mut Stage, item:
             canary.deployment_id,
             canary.percent_traffic()
         );
-        item.warn("canary-not-copied", message, "promote it on AWS, then migrate again");
+        item.warn(codes::CANARY_NOT_COPIED, message, "promote it on AWS, then migrate with --functions keep");
     }
     if !stage.documentation_version().is_empty() {
         let message =
             format!("the stage's link to documentation version {} is not copied", stage.documentation_version());
-        item.warn("setting-not-copied", message, "");
+        item.warn(codes::SETTING_NOT_COPIED, message, "");
     }
     Ok(())
 }
 
+/// Merges AWS's changes to a stage that serves `deployment` there. Returns `None` if the copy was deleted here.
+pub(super) async fn reconcile(
+    migration: &Migration<'_>,
+    source: Stage,
+    deployment: &Deployment,
+    existing: Option<&Stage>,
+    item: &mut Item,
+) -> Result<Option<Update<Stage>>, CliError> {
+    let api_id = &deployment.api_id;
+    let mut subject = migration.subject(Kind::Stage, &format!("{api_id}/{}", source.stage_name));
+    subject.is_part_of_unrecorded_copy = migration.unrecorded_apis.contains(api_id);
+    // The flags decide where functions run.
+    subject.rules.ignored.push("lambdaCredential".to_owned());
+    // A migration never removes these.
+    subject.retain_unless_set("webAclArn", source.web_acl_arn.as_ref());
+    subject.retain_unless_set("clientCertificateId", source.client_certificate_id.as_ref());
+    let mut local = existing.cloned();
+    // The copying of another stage may have deployed the same definition to this one.
+    if let Some(local) = local.as_mut().filter(|local| local.auto_deploy() && local.deployment_id != deployment.id)
+        && migration.target.has_definition_of(api_id, &deployment.id).await?
+    {
+        local.deployment_id.clone_from(&deployment.id);
+        item.fields.push("deploymentId".to_owned());
+    }
+    let source = with_native_settings(source, deployment, &local.clone().unwrap_or_default());
+    migration.reconcile(&subject, source, local.as_ref(), item)
+}
+
 /// Combines the settings from AWS with those that exist only in Sluice.
-pub(super) fn desired_stage(source: Stage, deployment: &Deployment, existing: Stage) -> Stage {
-    // A migration never removes a web ACL. The cluster may store the same one under an ARN of its own account.
-    let local_acl = id_from_arn(existing.web_acl_arn());
-    let web_acl_arn = source.web_acl_arn.filter(|arn| id_from_arn(arn) != local_acl).or(existing.web_acl_arn.clone());
+fn with_native_settings(source: Stage, deployment: &Deployment, existing: &Stage) -> Stage {
     let mut stage = Stage {
-        web_acl_arn,
-        client_certificate_id: source.client_certificate_id.or(existing.client_certificate_id.clone()),
+        web_acl_arn: source.web_acl_arn,
+        client_certificate_id: source.client_certificate_id,
         api_id: deployment.api_id.clone(),
         stage_name: source.stage_name,
         deployment_id: deployment.id.clone(),
@@ -202,10 +281,9 @@ pub(super) fn desired_stage(source: Stage, deployment: &Deployment, existing: St
         tags: source.tags,
         auto_deploy: source.auto_deploy,
         route_settings: source.route_settings,
-        lambda_credential: source.lambda_credential,
         allow_missing_backends: Some(true),
         ..existing.clone()
     };
-    native_settings::retain_in_stage(&existing, &mut stage);
+    native_settings::retain_in_stage(existing, &mut stage);
     stage
 }

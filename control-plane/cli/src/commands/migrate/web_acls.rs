@@ -2,7 +2,7 @@
 
 use std::collections::BTreeMap;
 
-use serde::{Serialize, de::DeserializeOwned};
+use serde::de::DeserializeOwned;
 use serde_json::{Value, json};
 use sluice_aws::format::waf;
 use sluice_model::waf_arn::WafKind;
@@ -15,7 +15,10 @@ use super::{
     migration::Migration,
     report::{Effect, Item, require_valid},
 };
-use crate::error::{CliError, Exit};
+use crate::{
+    codes,
+    error::{CliError, Exit},
+};
 
 /// Returns the name and ID in an ARN.
 fn name_and_id(arn: &str) -> (&str, &str) {
@@ -36,7 +39,11 @@ async fn copy_web_acl(migration: &mut Migration<'_>, arn: &str, item: &mut Item)
     let id = id_from_arn(arn);
     let existing = migration.target.find(Kind::WebAcl, &[id]).await?;
     if migration.local_web_acls.iter().any(|local| local == id) {
-        item.warn("web-acl-local", "this cluster's web ACL is used; its rules are not compared with those on AWS", "");
+        item.warn(
+            codes::WEB_ACL_LOCAL,
+            "this cluster's web ACL is used; its rules are not compared with those on AWS",
+            "",
+        );
         let missing = || CliError::failed(format!("--local-web-acl names {id}, but this cluster has no such web ACL"));
         return existing.map(|_| Effect::Unchanged).ok_or_else(missing);
     }
@@ -57,15 +64,15 @@ async fn copy_web_acl(migration: &mut Migration<'_>, arn: &str, item: &mut Item)
             }
         };
     copy_references(migration, &acl.rules).await?;
-    let existing = if let Some(document::Kind::WebAcl(acl)) = existing { Some(comparable(&acl)) } else { None };
-    let effect = Effect::between(existing.as_ref(), &comparable(&acl));
-    migration.target.store(document::Kind::WebAcl(acl), effect, item).await
+    let existing = if let Some(document::Kind::WebAcl(acl)) = existing { Some(acl) } else { None };
+    let subject = migration.subject(Kind::WebAcl, id);
+    migration.copy_document(&subject, acl, existing.as_ref(), document::Kind::WebAcl, item).await
 }
 
 /// Copies the sets and rule groups that `rules` refer to, and fails unless all of them are available.
 async fn copy_references(migration: &mut Migration<'_>, rules: &[WafRule]) -> Result<(), CliError> {
     let mut arns = Vec::new();
-    visit_arns(&mut json!(rules), &mut |arn| arns.push(arn.clone()));
+    collect_arns(&json!(rules), &mut arns);
     for arn in &arns {
         let (kind, label) = match arn.rsplit('/').nth(2) {
             Some("ipset") => (Kind::IpSet, "IpSet"),
@@ -96,33 +103,31 @@ async fn copy_referenced(
     item: &mut Item,
 ) -> Result<Effect, CliError> {
     let id = id_from_arn(arn).to_owned();
-    let existing = migration.target.find(kind, &[&id]).await?.and_then(|found| match found {
-        document::Kind::IpSet(set) => Some(comparable(&set)),
-        document::Kind::RegexPatternSet(set) => Some(comparable(&set)),
-        document::Kind::RuleGroup(group) => Some(comparable(&group)),
-        _ => None,
-    });
+    let existing = migration.target.find(kind, &[&id]).await?;
+    let subject = migration.subject(kind, &id);
     let tags = read_tags(migration, arn).await?;
-    let (desired, document) = match kind {
+    match kind {
         Kind::IpSet => {
             let set = IpSet { id, tags, ..read(migration, "IPSet", arn, item).await? };
             require_valid(sluice_waf::check_ip_set(&set))?;
-            (comparable(&set), document::Kind::IpSet(set))
+            let local = if let Some(document::Kind::IpSet(local)) = &existing { Some(local) } else { None };
+            migration.copy_document(&subject, set, local, document::Kind::IpSet, item).await
         }
         Kind::RegexPatternSet => {
             let set = RegexPatternSet { id, tags, ..read(migration, "RegexPatternSet", arn, item).await? };
             require_valid(sluice_waf::check_regex_pattern_set(&set))?;
-            (comparable(&set), document::Kind::RegexPatternSet(set))
+            let local = if let Some(document::Kind::RegexPatternSet(local)) = &existing { Some(local) } else { None };
+            migration.copy_document(&subject, set, local, document::Kind::RegexPatternSet, item).await
         }
         _ => {
             let group = RuleGroup { id, tags, ..read(migration, "RuleGroup", arn, item).await? };
             // This also rejects a group that refers to a group, so the recursion ends.
             require_valid(sluice_waf::check_rule_group(&group))?;
             copy_references(migration, &group.rules).await?;
-            (comparable(&group), document::Kind::RuleGroup(group))
+            let local = if let Some(document::Kind::RuleGroup(local)) = &existing { Some(local) } else { None };
+            migration.copy_document(&subject, group, local, document::Kind::RuleGroup, item).await
         }
-    };
-    migration.target.store(document, Effect::between(existing.as_ref(), &desired), item).await
+    }
 }
 
 /// Reads the settings of a resource. `shape` is AWS's name for its kind.
@@ -147,7 +152,7 @@ async fn read<D: DeserializeOwned>(
         {
             let message =
                 format!("the rule {} is omitted, so it neither blocks nor labels requests here", text(&rule, "Name"));
-            item.warn("waf-rule-omitted", message, "");
+            item.warn(codes::WAF_RULE_OMITTED, message, "");
         }
     }
     waf::remove_inert_members(&mut members);
@@ -159,19 +164,12 @@ async fn read_tags(migration: &Migration<'_>, arn: &str) -> Result<BTreeMap<Stri
     Ok(members::tags(&response["TagInfoForResource"]["TagList"]))
 }
 
-/// Returns a document's settings with IDs in place of ARNs, because the cluster may store ARNs of its own account.
-fn comparable(document: &impl Serialize) -> Value {
-    let mut settings = json!(document);
-    visit_arns(&mut settings, &mut |arn| *arn = id_from_arn(arn).to_owned());
-    settings
-}
-
-fn visit_arns(value: &mut Value, visit: &mut impl FnMut(&mut String)) {
+fn collect_arns(value: &Value, arns: &mut Vec<String>) {
     match value {
-        Value::Array(items) => items.iter_mut().for_each(|item| visit_arns(item, visit)),
-        Value::Object(members) => members.iter_mut().for_each(|(name, member)| match member {
-            Value::String(arn) if name == "ARN" => visit(arn),
-            other => visit_arns(other, visit),
+        Value::Array(items) => items.iter().for_each(|item| collect_arns(item, arns)),
+        Value::Object(members) => members.iter().for_each(|(name, member)| match member {
+            Value::String(arn) if name == "ARN" => arns.push(arn.clone()),
+            other => collect_arns(other, arns),
         }),
         _ => {}
     }

@@ -42,7 +42,7 @@ pub(super) async fn copy_archive(
         if archive.sha256 != sha256 {
             let found = archive.sha256;
             return Err(CliError::failed(format!(
-                "expected code with the digest {sha256}, found {found}; migrate again"
+                "expected code with the digest {sha256}, found {found}; repeat the command"
             )));
         }
         migration.target.upload_code(&archive).await?;
@@ -112,5 +112,6 @@ async fn copy_version(
         ..LayerVersion::default()
     };
     layer.versions.insert(number.to_string(), version);
-    migration.target.store(document::Kind::Layer(layer), Effect::Created, item).await
+    item.extend(migration.target.store(Kind::Layer, name, document::Kind::Layer(layer), None).await?);
+    Ok(Effect::Created)
 }

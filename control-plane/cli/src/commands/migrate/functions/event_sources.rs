@@ -9,10 +9,11 @@ use sluice_model::event_source::{FILTER_REMEDY, SOURCE_REMEDY, key, queue_name};
 use sluice_proto::model::{EventSourceMapping, Function};
 
 use super::{
-    FunctionRef,
+    FunctionMode, FunctionRef,
     source::{API_VERSION, integer, list},
 };
 use crate::{
+    codes,
     commands::migrate::{
         members::{self, optional_text, text},
         migration::Migration,
@@ -22,7 +23,6 @@ use crate::{
 };
 
 const KIND: &str = "EventSourceMapping";
-const NOT_COPIED: &str = "mapping-not-copied";
 
 #[derive(Default)]
 pub(in crate::commands::migrate) struct EventSources {
@@ -47,7 +47,11 @@ async fn in_region<'a>(migration: &'a mut Migration<'_>, region: &str) -> &'a [V
         let listed = list(migration.aws, &arn, &[API_VERSION, "event-source-mappings"], "EventSourceMappings").await;
         let mappings = listed.unwrap_or_else(|error| {
             let mut item = Item::new(KIND, "*", "(all)");
-            item.warn(NOT_COPIED, error.message, "allow lambda:ListEventSourceMappings, or pass --skip-functions");
+            item.warn(
+                codes::MAPPING_NOT_COPIED,
+                error.message,
+                "allow lambda:ListEventSourceMappings, or pass --skip-functions",
+            );
             migration.report.add(item, Effect::Skipped);
             Vec::new()
         });
@@ -58,7 +62,8 @@ async fn in_region<'a>(migration: &'a mut Migration<'_>, region: &str) -> &'a [V
 
 /// Copies the functions that queues invoke. With `--api`, only the queues that the copied stages and functions name count.
 pub(in crate::commands::migrate) async fn copy_workers(migration: &mut Migration<'_>) -> Result<(), CliError> {
-    if migration.function_flags.is_remote() {
+    let mode = migration.function_flags.mode;
+    if mode == FunctionMode::Remote || (mode == FunctionMode::Keep && !migration.has_local_functions) {
         return super::remote::report_enabled_mappings(migration).await;
     }
     let (aws, copies_all) = (migration.aws, migration.selected_apis.is_empty());
@@ -81,7 +86,11 @@ pub(in crate::commands::migrate) async fn copy_workers(migration: &mut Migration
         if !is_copied(migration) {
             let mut item = Item::new(KIND, text(&mapping, "UUID"), text(&mapping, "EventSourceArn"));
             let message = format!("function {} is not copied, so neither is its mapping", function.name);
-            item.warn(NOT_COPIED, message, "create it with `aws lambda create-event-source-mapping --no-enabled`");
+            item.warn(
+                codes::MAPPING_NOT_COPIED,
+                message,
+                "create it with `aws lambda create-event-source-mapping --no-enabled`",
+            );
             migration.report.record(item, result.map(|_| Effect::Skipped))?;
         }
     }
@@ -99,7 +108,9 @@ pub(super) async fn read(migration: &mut Migration<'_>, arn: &str, item: &mut It
         if let Some(own_arn) = optional_text(object, "EventSourceMappingArn") {
             match aws.get_lambda(&own_arn, &["2017-03-31", "tags", &own_arn], &[]).await {
                 Ok(response) => mapping.tags = members::tags(&response["Tags"]),
-                Err(error) => item.warn("setting-not-copied", error.message, "allow lambda:ListTags on the mapping"),
+                Err(error) => {
+                    item.warn(codes::SETTING_NOT_COPIED, error.message, "allow lambda:ListTags on the mapping")
+                }
             }
         }
         mappings.push(mapping);
@@ -112,12 +123,16 @@ fn convert(object: &Value, item: &mut Item) -> Option<EventSourceMapping> {
     if queue_name(source).is_none() {
         let message =
             format!("event source mapping {uuid} is not copied, because its source {source:?} is not an SQS queue");
-        item.warn(NOT_COPIED, message, SOURCE_REMEDY);
+        item.warn(codes::MAPPING_NOT_COPIED, message, SOURCE_REMEDY);
         return None;
     }
     // Lambda's list omits a filter that a KMS key encrypts.
     if !object["FilterCriteria"]["Filters"][0].is_null() || !text(object, "KMSKeyArn").is_empty() {
-        item.warn(NOT_COPIED, format!("the mapping of {source} is not copied, because it has a filter"), FILTER_REMEDY);
+        item.warn(
+            codes::MAPPING_NOT_COPIED,
+            format!("the mapping of {source} is not copied, because it has a filter"),
+            FILTER_REMEDY,
+        );
         return None;
     }
     for (member, value) in [
@@ -125,7 +140,7 @@ fn convert(object: &Value, item: &mut Item) -> Option<EventSourceMapping> {
         ("ProvisionedPollerConfig", &object["ProvisionedPollerConfig"]),
     ] {
         if !value.is_null() {
-            item.warn("setting-not-copied", format!("{member} of the mapping of {source} is not copied"), "");
+            item.warn(codes::SETTING_NOT_COPIED, format!("{member} of the mapping of {source} is not copied"), "");
         }
     }
     let response_types = object["FunctionResponseTypes"].as_array().into_iter().flatten().filter_map(Value::as_str);
@@ -157,7 +172,7 @@ pub(super) fn merge(desired: &mut Function, existing: Option<&Function>, item: &
             let hint = format!(
                 "to switch over, disable it on AWS, then run `sluice function event-source enable {name} {queue}`"
             );
-            item.warn("mapping-disabled", message, hint);
+            item.warn(codes::MAPPING_DISABLED, message, hint);
         }
     }
     mappings.append(&mut local);

@@ -13,6 +13,7 @@ use sluice_proto::model::{EventInvokeConfig, Function, ProvisionedConcurrencyCon
 
 use super::source::{integer, list_with_query};
 use crate::{
+    codes,
     commands::migrate::{
         aws::{AwsClient, DENIED, NOT_FOUND},
         members::text,
@@ -41,7 +42,7 @@ pub(super) async fn copy(
     };
     events.retain(|qualifier, _| {
         let what = format!("the asynchronous invocation configuration of {qualifier}");
-        has_qualifier(desired, qualifier) && migration.check_level_4(&what, "migrate again", item)
+        has_qualifier(desired, qualifier) && migration.check_level_4(&what, "migrate with --functions keep", item)
     });
     let mut provisioned = existing.map(|existing| existing.provisioned_concurrency_configs.clone()).unwrap_or_default();
     provisioned.retain(|qualifier, _| has_qualifier(desired, qualifier));
@@ -53,11 +54,15 @@ pub(super) async fn copy(
         if count > 0
             && has_qualifier(desired, &qualifier)
             && !provisioned.contains_key(&qualifier)
-            && migration.check_level_4(&format!("the provisioned concurrency of {qualifier}"), "migrate again", item)
+            && migration.check_level_4(
+                &format!("the provisioned concurrency of {qualifier}"),
+                "migrate with --functions keep",
+                item,
+            )
         {
             let message = format!("every data node starts the {count} provisioned processes of {qualifier}");
             item.warn(
-                "provisioned-per-node",
+                codes::PROVISIONED_PER_NODE,
                 message,
                 "lower the number with `aws lambda put-provisioned-concurrency-config`",
             );
@@ -83,7 +88,7 @@ async fn read(
         Ok(objects) => Ok(Some(objects.into_iter().map(|object| (qualifier(&object), object)).collect())),
         Err(error) if error.code == DENIED || error.code == NOT_FOUND => {
             let message = format!("the function's {member} are not copied: {}", error.message);
-            item.warn("setting-not-copied", message, format!("allow lambda:List{member}"));
+            item.warn(codes::SETTING_NOT_COPIED, message, format!("allow lambda:List{member}"));
             Ok(None)
         }
         Err(error) => Err(error),
@@ -99,12 +104,12 @@ fn destination(object: &Value, outcome: &str, level: u32, item: &mut Item) -> Op
     let omission = format!("the {outcome} destination of {} is not copied", text(object, "FunctionArn"));
     if let Some(reason) = unsupported_reason(arn) {
         let remedy = "use a queue or topic, or send the result from the handler";
-        item.warn("setting-not-copied", format!("{omission}: {reason}"), remedy);
+        item.warn(codes::SETTING_NOT_COPIED, format!("{omission}: {reason}"), remedy);
         return None;
     }
     if level < FIFTH {
         let message = format!("{omission}, because the cluster has feature level {level}");
-        item.warn("level-too-low", message, "upgrade all nodes, then migrate again");
+        item.warn(codes::LEVEL_TOO_LOW, message, "upgrade all nodes, then migrate with --functions keep");
         return None;
     }
     Some(arn.to_owned())

@@ -3,7 +3,10 @@
 use sluice_model::{function::ALLOW_LOOPS, level::FIFTH};
 use sluice_proto::model::Function;
 
-use crate::commands::migrate::{aws::NOT_FOUND, members::text, migration::Migration, report::Item};
+use crate::{
+    codes,
+    commands::migrate::{aws::NOT_FOUND, members::text, migration::Migration, report::Item},
+};
 
 /// Sets the setting of `desired`. That of `existing` remains if the source's cannot be read.
 pub(super) async fn copy(
@@ -20,13 +23,13 @@ pub(super) async fn copy(
         Ok(_) if migration.level >= FIFTH => desired.recursive_loop = Some(ALLOW_LOOPS.to_owned()),
         Ok(_) => {
             let message = format!("{OMISSION}, because the cluster has feature level {}", migration.level);
-            item.warn("level-too-low", message, "upgrade all nodes, then migrate again");
+            item.warn(codes::LEVEL_TOO_LOW, message, "upgrade all nodes, then migrate with --functions keep");
         }
         // A source without the operation has no such setting.
         Err(error) if error.code == NOT_FOUND => {}
         Err(error) => {
             item.warn(
-                "setting-not-copied",
+                codes::SETTING_NOT_COPIED,
                 format!("{OMISSION}: {}", error.message),
                 "allow lambda:GetFunctionRecursionConfig",
             );

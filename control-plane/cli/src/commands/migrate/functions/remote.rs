@@ -5,6 +5,7 @@ use sluice_proto::model::{Kind, Stage, document};
 
 use super::{FunctionRef, SOURCE_TAG};
 use crate::{
+    codes,
     commands::migrate::{
         migration::Migration,
         report::{Effect, Item},
@@ -34,7 +35,7 @@ pub(in crate::commands::migrate) fn configure(
     let hint = format!(
         "unless it exists, run `sluice credential create {name} --access-key-id ID --secret-access-key-file FILE`"
     );
-    item.warn("functions-remote", message, hint);
+    item.warn(codes::FUNCTIONS_REMOTE, message, hint);
 }
 
 /// Reports the earlier copies that still poll a queue. They are not disabled, because the queue might then have no consumer.
@@ -48,7 +49,7 @@ pub(super) async fn report_enabled_mappings(migration: &mut Migration<'_>) -> Re
             let queue = queue_name(&mapping.event_source_arn).unwrap_or_default();
             let mut item = Item::new("EventSourceMapping", &mapping.uuid, &mapping.event_source_arn);
             let hint = format!("run `sluice function event-source disable {name} {queue}`, then enable it on AWS");
-            item.warn("mapping-enabled", format!("the copy of function {name} still polls queue {queue}"), hint);
+            item.warn(codes::MAPPING_ENABLED, format!("the copy of function {name} still polls queue {queue}"), hint);
             migration.report.add(item, Effect::Unchanged);
         }
     }

@@ -4,6 +4,7 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use serde_json::Value;
 use sluice_model::{
+    Code,
     function::{at_version, version_number},
     limits::FUNCTION_PROCESSES,
 };
@@ -11,6 +12,7 @@ use sluice_proto::model::{Environment, Function, FunctionAlias, FunctionVersion,
 
 use super::{FunctionRef, code, event_sources};
 use crate::{
+    codes,
     commands::migrate::{
         aws::{AwsClient, DENIED, NOT_FOUND},
         members::{self, optional_text, text},
@@ -22,10 +24,18 @@ use crate::{
 
 pub(super) const API_VERSION: &str = "2015-03-31";
 /// The settings that a copy lacks, as JSON pointers, with the consequence.
-const UNSUPPORTED: [(&str, &str); 3] = [
-    ("/FileSystemConfigs/0", "FileSystemConfigs is not copied: mount the file system on the data nodes"),
-    ("/KMSKeyArn", "KMSKeyArn is not copied: the cluster's key encrypts the variables"),
-    ("/DurableConfig", "DurableConfig is not copied: durable executions are not available"),
+const UNSUPPORTED: [(&str, Code, &str); 3] = [
+    (
+        "/FileSystemConfigs/0",
+        codes::FUNCTION_SETTING_MISSING,
+        "FileSystemConfigs is not copied: mount the file system on the data nodes",
+    ),
+    ("/KMSKeyArn", codes::SETTING_NOT_COPIED, "KMSKeyArn is not copied: the cluster's key encrypts the variables"),
+    (
+        "/DurableConfig",
+        codes::FUNCTION_FEATURE_UNSUPPORTED,
+        "DurableConfig is not copied: durable executions are not available",
+    ),
 ];
 
 /// Reads a function with its aliases and mappings, their versions and the version in `reference`. Copies its code and layers.
@@ -88,12 +98,13 @@ async fn convert(
         return Err(CliError::new(Exit::Failed, "security-not-enforced", message));
     }
     if !settings["Environment"]["Error"].is_null() {
-        let message = "AWS cannot decrypt the function's variables; allow kms:Decrypt on its key, then migrate again";
+        let message =
+            "AWS cannot decrypt the function's variables; allow kms:Decrypt on its key, then repeat the command";
         return Err(CliError::new(Exit::Failed, "variables-not-exported", message));
     }
-    for (pointer, message) in UNSUPPORTED {
+    for (pointer, code, message) in UNSUPPORTED {
         if settings.pointer(pointer).is_some_and(|value| !value.is_null() && *value != "") {
-            item.warn("setting-not-copied", message, "");
+            item.warn(code, message, "");
         }
     }
     let code = code::copy_archive(migration, settings, text(&response["Code"], "Location")).await?;
@@ -144,7 +155,7 @@ fn vpc_config(migration: &Migration<'_>, settings: &Value, item: &mut Item) -> O
     let (subnet_ids, security_group_ids) = (ids("SubnetIds")?, ids("SecurityGroupIds")?);
     if !migration.account.data_nodes_in_vpc() {
         let message = "VpcConfig is not copied: the function uses its data node's network, without security groups";
-        item.warn("setting-not-copied", message, "to copy it, run `sluice account set --data-nodes-in-vpc true`");
+        item.warn(codes::VPC_NOT_COPIED, message, "to copy it, run `sluice account set --data-nodes-in-vpc true`");
         return None;
     }
     let ipv6_allowed_for_dual_stack = members["Ipv6AllowedForDualStack"] == true;

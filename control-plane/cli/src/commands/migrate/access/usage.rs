@@ -3,30 +3,53 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use sluice_model::day::{self, day_of_ms, quota_on};
-use sluice_proto::{admin::GrantUsageRequest, model::UsagePlan};
-
-use super::{
-    aws::NOT_FOUND,
-    migration::Migration,
-    report::{Effect, Item},
+use sluice_proto::{
+    admin::GrantUsageRequest,
+    model::{QuotaSettings, UsagePlan},
 };
-use crate::{error::CliError, output::timestamp::now_ms};
+
+use super::inventory::Inventory;
+use crate::{
+    codes,
+    commands::migrate::{
+        aws::NOT_FOUND,
+        migration::Migration,
+        report::{Effect, Item},
+    },
+    error::CliError,
+    output::timestamp::now_ms,
+};
 
 const KIND: &str = "Usage";
 
 /// The used and remaining quota of each day, by key ID.
 type DailyLogs = BTreeMap<String, Vec<(u64, i64)>>;
 
-/// Copies the usage of the keys `key_ids`, if the plan has a quota.
-pub(super) async fn copy(
+/// Copies the usage of each key that is in the same plan on both sides.
+pub(super) async fn copy(migration: &mut Migration<'_>, inventory: &Inventory) -> Result<(), CliError> {
+    for (id, plan) in inventory.local_plans.iter().filter(|(id, _)| inventory.is_copied(id)) {
+        let mut key_ids = inventory.source_members[id].clone();
+        key_ids.retain(|key_id| inventory.has_member(id, key_id));
+        let source_quota = serde_json::from_value(inventory.source_plans[id]["quota"].clone()).ok();
+        copy_plan(migration, plan, source_quota, &key_ids).await?;
+    }
+    Ok(())
+}
+
+/// Copies the usage of the keys `key_ids`, if the plan has a quota here.
+async fn copy_plan(
     migration: &mut Migration<'_>,
     plan: &UsagePlan,
+    source_quota: Option<QuotaSettings>,
     key_ids: &BTreeSet<String>,
 ) -> Result<(), CliError> {
     let today = day_of_ms(now_ms());
     let quota = plan.quota.as_ref().and_then(|settings| quota_on(settings, today, 0));
     let Some(quota) = quota.filter(|_| !key_ids.is_empty()) else { return Ok(()) };
-    let (target, first_day) = (migration.target, day::text(quota.from_day));
+    let source_quota = source_quota.and_then(|settings| quota_on(&settings, today, 0));
+    let source_quota = source_quota.filter(|source| source.from_day == quota.from_day);
+    let target = migration.target;
+    let first_day = day::text(quota.from_day);
     let mut plan_item = Item::new(KIND, &format!("{}/*", plan.id), &plan.name);
     let read = async {
         Ok::<_, CliError>((read(migration, &plan.id, &first_day, today).await?, target.usage(&plan.id).await?))
@@ -35,23 +58,30 @@ pub(super) async fn copy(
         Ok(found) => found,
         // Some emulators lack the operation.
         Err(error) if error.code == NOT_FOUND => {
-            plan_item.warn("usage-not-copied", error.message, "");
+            plan_item.warn(codes::USAGE_NOT_COPIED, error.message, "");
             return migration.report.record(plan_item, Ok(Effect::Skipped)).map(drop);
         }
         Err(error) => return migration.report.record(plan_item, Err(error)).map(drop),
     };
     for (key_id, log) in logs.into_iter().filter(|(key_id, _)| key_ids.contains(key_id)) {
-        let Some(remaining) = log.last().map(|(_, remaining)| u64::try_from(*remaining).unwrap_or(0)) else { continue };
+        let Some(left_on_aws) = log.last().map(|(_, remaining)| u64::try_from(*remaining).unwrap_or(0)) else {
+            continue;
+        };
         let imported_used: Vec<u64> = log.iter().map(|(used, _)| *used).collect();
         let used = imported_used.iter().copied().fold(0, u64::saturating_add);
+        // The quota may have been changed here. AWS's remainder must not undo that, but has the extensions granted there.
+        let remaining = match &source_quota {
+            Some(source) => left_on_aws.saturating_add(quota.limit).saturating_sub(source.limit),
+            None => quota.limit.saturating_sub(used),
+        };
         let existing = local.get(&key_id).and_then(|line| line.imported_used.zip(line.imported_left));
         if existing.is_none() && (used, remaining) == (0, quota.limit) {
             continue;
         }
-        if !migration.check_level_4("the quota usage", "migrate again", &mut plan_item) {
+        if !migration.check_level_4("the quota usage", "migrate with --functions keep", &mut plan_item) {
             return migration.report.record(plan_item, Ok(Effect::Skipped)).map(drop);
         }
-        let name = format!("{}: {used} used, {remaining} left on AWS", plan.name);
+        let name = format!("{}: {used} used, {left_on_aws} left on AWS", plan.name);
         let item = Item::new(KIND, &format!("{}/{key_id}", plan.id), &name);
         let (plan_id, imported_from) = (plan.id.clone(), first_day.clone());
         let message =

@@ -6,11 +6,14 @@ use sluice_model::{
 };
 use sluice_proto::model::{Kind, MutualTlsAuthentication, TrustStore, document};
 
-use super::{
-    migration::Migration,
-    report::{Effect, Item},
+use crate::{
+    codes,
+    commands::migrate::{
+        migration::Migration,
+        report::{Effect, Item},
+    },
+    error::{CliError, Exit},
 };
-use crate::error::{CliError, Exit};
 
 const NAME_CHARS_MAX: usize = 253;
 
@@ -42,7 +45,7 @@ pub(super) async fn copy(
     let flags = format!(" --uri '{}'{}", uri_for(&source, reference), version_flag.unwrap_or_default());
     let message = format!(
         "the domain is not copied, because its trust store is not; run `sluice trust-store create {} --certificates \
-         FILE{flags}` with the contents of {}, then migrate again",
+         FILE{flags}` with the contents of {}, then migrate with --functions keep",
         name_for(reference),
         source.truststore_uri
     );
@@ -68,13 +71,13 @@ async fn download(
         let message =
             "unlike on AWS, this cluster's trust store accepts intermediate authorities that only the client presents";
         let hint = format!("to reject them, run `sluice trust-store set {} --chain-source {STORE}`", store.name);
-        item.warn("client-intermediates", message, hint);
+        item.warn(codes::CLIENT_INTERMEDIATES, message, hint);
     }
     let pem = match migration.aws.download(&source.truststore_uri, source.truststore_version.as_deref()).await {
         Ok(pem) => String::from_utf8_lossy(&pem).into_owned(),
         Err(error) if existing.is_some() => {
             let message = format!("{}; this cluster's trust store is used instead", error.message);
-            item.warn("trust-store-local", message, "check that it has the same certificates");
+            item.warn(codes::TRUST_STORE_LOCAL, message, "check that it has the same certificates");
             return Ok(Effect::Unchanged);
         }
         Err(error) => return Err(error),
@@ -94,8 +97,8 @@ async fn download(
         desired.tags.remove(VERSION_TAG);
     }
     desired.tags.extend(source.truststore_version.clone().map(|version| (VERSION_TAG.to_owned(), version)));
-    let effect = Effect::between(existing, &desired);
-    migration.target.store(document::Kind::TrustStore(desired), effect, item).await
+    let subject = migration.subject(Kind::TrustStore, &desired.name);
+    migration.copy_document(&subject, desired, existing, document::Kind::TrustStore, item).await
 }
 
 /// Returns the S3 URI to store with a copied trust store. Having an S3 URI makes the trust store validate certificate chains as AWS does.

@@ -8,8 +8,11 @@ use sluice_model::target::{
 };
 use sluice_proto::model::{Kind, VpcLink, document};
 
-use super::{migration::Migration, report::Item};
-use crate::error::CliError;
+use crate::{
+    codes,
+    commands::migrate::{migration::Migration, report::Item},
+    error::CliError,
+};
 
 /// The destination of a private integration, with stage variables substituted.
 #[derive(Debug, PartialEq, Eq, PartialOrd, Ord)]
@@ -32,7 +35,7 @@ pub(super) async fn report(
     let links: Vec<VpcLink> =
         links.filter_map(|found| if let document::Kind::VpcLink(link) = found { Some(link) } else { None }).collect();
     let mut reported = BTreeSet::new();
-    let mut warn = |code: &'static str, message: String, hint: String| {
+    let mut warn = |code: sluice_model::Code, message: String, hint: String| {
         if reported.insert(message.clone()) {
             item.warn(code, message, hint);
         }
@@ -44,7 +47,11 @@ pub(super) async fn report(
             let balancer = load_balancer(migration, id).await.map(|arn| format!(" to {arn}")).unwrap_or_default();
             let message =
                 format!("VPC link {id}{balancer} is not copied; requests that need it fail until it exists here");
-            warn("vpc-link-missing", message, format!("create it with `sluice vpc-link create NAME --id {id} {flag}`"));
+            warn(
+                codes::VPC_LINK_MISSING,
+                message,
+                format!("create it with `sluice vpc-link create NAME --id {id} {flag}`"),
+            );
         }
         if is_service(arn) {
             let name =
@@ -53,12 +60,20 @@ pub(super) async fn report(
                 let message = format!(
                     "the API discovers backends through the Cloud Map service {arn}, which needs AWS access keys"
                 );
-                warn("credential-missing", message, format!("provide them with `sluice credential create {name}`"));
+                warn(
+                    codes::CREDENTIAL_MISSING,
+                    message,
+                    format!("provide them with `sluice credential create {name}`"),
+                );
             }
         } else if let Some(arn) = unmapped_arn(arn, link, &links) {
             let message =
                 format!("{arn} is not mapped to backends; Sluice does not send requests to AWS load balancers by ARN");
-            warn("vpc-link-unmapped", message, format!("map it with `sluice vpc-link map {arn} --target HOST:PORT`"));
+            warn(
+                codes::VPC_LINK_UNMAPPED,
+                message,
+                format!("map it with `sluice vpc-link map {arn} --target HOST:PORT`"),
+            );
         }
     }
     Ok(())

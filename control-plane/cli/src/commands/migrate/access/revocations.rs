@@ -1,0 +1,169 @@
+//! Ends the access of keys that were deleted or disabled on AWS. This precedes all other changes, so no conflict prevents it.
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use serde_json::{Value, json};
+use sluice_proto::model::{ApiKey, Kind, document};
+
+use super::inventory::{Inventory, Objects};
+use crate::{
+    codes,
+    commands::migrate::{
+        members::text,
+        merge::digest,
+        migration::Migration,
+        records::RecordUpdate,
+        report::{Effect, Item},
+        target::deletion,
+    },
+    error::CliError,
+};
+
+/// The tag of a key that a developer created in a portal.
+const PORTAL_TAG: &str = "sluice:portal";
+
+/// The ID of the copy of each key that was created again on AWS with the same value, by its new ID.
+pub(super) type Predecessors = BTreeMap<String, String>;
+
+pub(super) fn value_digest(value: &str) -> Value {
+    digest("value", &value.into())
+}
+
+pub(super) fn flag_digest(flag: bool) -> Value {
+    digest("", &flag.into())
+}
+
+/// Returns whether a key's digests are those of a copy, as opposed to a doubt.
+pub(super) fn is_recorded(digests: &Value) -> bool {
+    digests["value"].is_string()
+}
+
+pub(super) fn recorded_plans(digests: &Value) -> BTreeSet<String> {
+    digests["plans"].as_object().into_iter().flatten().map(|(id, _)| id.clone()).collect()
+}
+
+/// Removes the copies of the keys that AWS no longer has, except those whose value belongs to a new key there.
+pub(super) async fn remove_deleted(
+    migration: &mut Migration<'_>,
+    inventory: &mut Inventory,
+    keys: &mut Objects,
+) -> Result<Predecessors, CliError> {
+    note_unrecorded_keys(migration, inventory, keys);
+    let new_keys = keys.iter().filter(|(id, _)| !inventory.local_keys.contains_key(*id));
+    let new_by_value: BTreeMap<_, _> =
+        new_keys.map(|(id, key)| (value_digest(text(key, "value")).to_string(), id.clone())).collect();
+    let mut predecessors = Predecessors::new();
+    for id in migration.records.ids(Kind::ApiKey) {
+        let digests = migration.records.digests(Kind::ApiKey, &id);
+        // The cluster may also have copies from other accounts.
+        let is_from_source = migration.records.is_from_source(Kind::ApiKey, &id)
+            || recorded_plans(&digests).iter().any(|plan| inventory.source_plans.contains_key(plan));
+        if keys.contains_key(&id) || !is_from_source {
+            continue;
+        }
+        let Some(local) = inventory.local_keys.get(&id) else {
+            if let Some(new_id) = new_by_value.get(&digests["value"].to_string()) {
+                predecessors.entry(new_id.clone()).or_insert(id);
+            }
+            continue;
+        };
+        let mut item = Item::new("ApiKey", &id, &local.document.name);
+        let mut value = Ok(digests["value"].clone());
+        if !is_recorded(&digests) && !new_by_value.is_empty() {
+            value = migration.target.key_value(&id).await.map(|value| value_digest(&value));
+        }
+        if let Some(new_id) = value.as_ref().ok().and_then(|value| new_by_value.get(&value.to_string())) {
+            predecessors.insert(new_id.clone(), id);
+            continue;
+        }
+        if !migration.selected_apis.is_empty() && !inventory.is_in_selected_plan(&id) {
+            continue;
+        }
+        // A list that changes between its pages can omit a key.
+        if let Ok(key) = migration.aws.get(&["apikeys", &id], &[("includeValue", "true")]).await {
+            keys.insert(id, key);
+            continue;
+        }
+        let result = match value {
+            Ok(_) => remove(migration, inventory, &digests, &mut item).await,
+            Err(error) => {
+                let message = format!("AWS lacks this key, but a new key may have its value: {}", error.message);
+                Err(CliError { message, ..error })
+            }
+        };
+        migration.report.record(item, result)?;
+    }
+    Ok(predecessors)
+}
+
+/// Treats the keys that only the copy of a plan has as deleted on AWS, if no record shows where they came from.
+fn note_unrecorded_keys(migration: &Migration<'_>, inventory: &Inventory, keys: &Objects) {
+    for (id, key) in inventory.local_keys.iter().filter(|(id, _)| !keys.contains_key(*id)) {
+        let plans = &key.plans & &inventory.unrecorded;
+        let has_known_origin = key.document.tags.contains_key(PORTAL_TAG) || migration.records.has(Kind::ApiKey, id);
+        if !has_known_origin && !plans.is_empty() {
+            let plans: Value = plans.into_iter().map(|plan| (plan, flag_digest(true))).collect();
+            migration.records.add_doubt(RecordUpdate::new(Kind::ApiKey, id, json!({"plans": plans})));
+        }
+    }
+}
+
+/// Deletes a copied key. A key of unknown origin only leaves the copied plans.
+async fn remove(
+    migration: &Migration<'_>,
+    inventory: &mut Inventory,
+    digests: &Value,
+    item: &mut Item,
+) -> Result<Effect, CliError> {
+    let id = item.id.clone();
+    // This fails if a team has taken the ID.
+    migration.target.find(Kind::ApiKey, &[&id]).await?;
+    let Some(key) = inventory.local_keys.get_mut(&id) else { return Ok(Effect::Unchanged) };
+    let is_copy = is_recorded(digests);
+    let plans = if is_copy { key.plans.clone() } else { &key.plans & &recorded_plans(digests) };
+    let mut operations: Vec<_> = plans.iter().map(|plan| deletion(Kind::UsagePlanKey, &[plan, &id])).collect();
+    operations.extend(is_copy.then(|| deletion(Kind::ApiKey, &[&id])));
+    let record = RecordUpdate::new(Kind::ApiKey, &id, Value::Null);
+    migration.commit(operations, &[record]).await?;
+    if is_copy {
+        item.fields.push("(deleted)".to_owned());
+        item.warn(codes::KEY_REMOVED, "the key is deleted, because it was deleted on AWS", "");
+        inventory.local_keys.remove(&id);
+    } else {
+        item.fields.extend(plans.iter().map(|plan| format!("plans.{plan}")));
+        let message =
+            "the key leaves the copied plans, because AWS lacks it and no record shows that it was created here";
+        item.warn(codes::KEY_REMOVED, message, "if it was, add it again with `sluice plan add-key`");
+        key.plans = &key.plans - &plans;
+    }
+    Ok(Effect::Changed)
+}
+
+/// Disables the copy `id` of a key that is disabled on AWS, unless it was enabled here since.
+pub(super) async fn disable(
+    migration: &Migration<'_>,
+    inventory: &mut Inventory,
+    id: &str,
+    item: &mut Item,
+) -> Result<Effect, CliError> {
+    let Some(key) = inventory.local_keys.get_mut(id).filter(|key| key.access().enabled) else {
+        return Ok(Effect::Unchanged);
+    };
+    let mut digests = migration.records.digests(Kind::ApiKey, id);
+    if digests["enabled"] == flag_digest(false) {
+        return Ok(Effect::Unchanged);
+    }
+    let Some(document::Kind::ApiKey(stored)) = migration.target.find(Kind::ApiKey, &[id]).await? else {
+        return Ok(Effect::Unchanged);
+    };
+    if is_recorded(&digests) {
+        digests["enabled"] = flag_digest(false);
+    }
+    let disabled = ApiKey { enabled: Some(false), ..stored };
+    let operation = migration.target.put(Kind::ApiKey, &[id], document::Kind::ApiKey(disabled.clone()));
+    migration.commit(vec![operation], &[RecordUpdate::new(Kind::ApiKey, id, digests)]).await?;
+    key.document = disabled;
+    item.fields.push("enabled".to_owned());
+    item.warn(codes::KEY_DISABLED, "the key is disabled, because it is disabled on AWS", "");
+    Ok(Effect::Changed)
+}

@@ -1,0 +1,102 @@
+//! Decides whether a stage runs its functions on Lambda or in the cluster, and verifies a move to the cluster.
+
+use std::time::{Duration, Instant};
+
+use sluice_model::Effect;
+use sluice_proto::model::{Diagnostic, Kind, Stage, document};
+use tokio::time::sleep;
+
+use super::{FunctionMode, FunctionRef};
+use crate::{
+    client::resource_kind::put,
+    codes,
+    commands::migrate::{migration::Migration, stages::local_stages, target::Target},
+    error::{CliError, Exit},
+};
+
+/// The error code of a move that would break a stage. Such an error in the plan ends the run.
+pub(in crate::commands::migrate) const CANNOT_MOVE: &str = "functions-cannot-move";
+/// How long a new leader may take to learn which functions the data nodes can run.
+const NODE_REPORT_TIMEOUT: Duration = Duration::from_secs(15);
+const POLL_INTERVAL: Duration = Duration::from_secs(1);
+
+/// Returns whether `stage` is to invoke its functions on Lambda. With `keep`, a new stage follows the stages that were copied
+/// before it, and gets their credential.
+pub(in crate::commands::migrate) async fn is_remote(
+    migration: &Migration<'_>,
+    stage: &mut Stage,
+    existing: Option<&Stage>,
+) -> Result<bool, CliError> {
+    match migration.function_flags.mode {
+        FunctionMode::Copy => return Ok(false),
+        FunctionMode::Remote => return Ok(true),
+        FunctionMode::Keep if existing.is_some() => return Ok(stage.lambda_credential.is_some()),
+        FunctionMode::Keep => {}
+    }
+    let mut others = local_stages(migration.target, &stage.api_id).await?;
+    if others.is_empty() {
+        others.clone_from(&migration.earlier_stages);
+    }
+    stage.lambda_credential = others.iter().find_map(|other| other.lambda_credential.clone());
+    Ok(others.is_empty() || stage.lambda_credential.is_some())
+}
+
+/// Fails unless the serving stage `existing` would still work as `desired`, with the cluster's copies of its `functions`.
+pub(in crate::commands::migrate) async fn verify_move(
+    migration: &Migration<'_>,
+    existing: &Stage,
+    desired: &Stage,
+    functions: &[FunctionRef<'_>],
+) -> Result<(), CliError> {
+    let target = migration.target;
+    let mut documents = target.planned(Kind::Layer);
+    for function in functions {
+        if migration.report.has_failed("Function", function.name) {
+            return Err(cannot_move(&format!("function {} cannot be updated from AWS", function.name)));
+        }
+        // Unchanged functions are included, because the data nodes may have changed since they were copied.
+        let found = target.find(Kind::Function, &[function.name]).await?;
+        if let Some(found) = found.filter(|found| !documents.contains(found)) {
+            documents.push(found);
+        }
+    }
+    let stage = Stage { lambda_credential: None, variables: desired.variables.clone(), ..existing.clone() };
+    documents.push(document::Kind::Stage(stage));
+    let warnings = preview(target, documents).await?;
+    // The preview has the old deployment. A new one may call other functions, whose own warnings then count.
+    let is_redeployed = desired.deployment_id != existing.deployment_id;
+    let mut causes = Vec::new();
+    for warning in warnings {
+        let fails = codes::find_any(&warning.code).is_none_or(|code| code.effect() == Effect::RequestsFail);
+        let is_cause = warning.at == "lambdaCredential" || (is_redeployed && fails);
+        let is_obsolete = is_redeployed && warning.code == codes::FUNCTION_MISSING.name();
+        let hint = if warning.hint.is_empty() { String::new() } else { format!(" ({})", warning.hint) };
+        let cause = format!("{}{hint}", warning.message);
+        if is_cause && !is_obsolete && !causes.contains(&cause) {
+            causes.push(cause);
+        }
+    }
+    if causes.is_empty() { Ok(()) } else { Err(cannot_move(&causes.join("; "))) }
+}
+
+async fn preview(target: &Target, documents: Vec<document::Kind>) -> Result<Vec<Diagnostic>, CliError> {
+    let operations: Vec<_> = documents.into_iter().map(|one| put(one, None)).collect();
+    let deadline = Instant::now() + NODE_REPORT_TIMEOUT;
+    let lacks_reports = |warning: &Diagnostic| warning.code == codes::FUNCTION_HOSTS_UNKNOWN.name();
+    loop {
+        match target.preview(operations.clone()).await {
+            Ok(warnings) if warnings.iter().any(lacks_reports) && Instant::now() < deadline => {
+                sleep(POLL_INTERVAL).await
+            }
+            Err(error) if error.code == "unimplemented" => {
+                return Err(cannot_move("the control nodes must be upgraded before they can verify the move"));
+            }
+            Err(error) if error.exit != Exit::Unknown => return Err(cannot_move(&error.message)),
+            result => return result,
+        }
+    }
+}
+
+fn cannot_move(cause: &str) -> CliError {
+    CliError::new(Exit::Failed, CANNOT_MOVE, format!("the stage cannot run its functions in this cluster: {cause}"))
+}

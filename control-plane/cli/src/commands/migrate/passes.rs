@@ -1,0 +1,199 @@
+//! The passes of a run. All of them execute the same code on the same responses from AWS, and differ only in their [`Target`].
+//!
+//! The plan reads everything and writes nothing. A real run then applies it. A dry run precedes it with a trial on a temporary node,
+//! which compiles the deployments.
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use serde_json::Value;
+use sluice_proto::model::{Account, Credential, Kind, WafAction, WebAcl, document};
+
+use super::{
+    Selection,
+    access::{self, inventory},
+    aws::AwsClient,
+    domains,
+    functions::{
+        event_sources::{self, EventSources},
+        location::CANNOT_MOVE,
+    },
+    members::text,
+    migration::Migration,
+    records::Records,
+    report::Report,
+    rest_apis, route_apis,
+    stages::{CopiedStages, local_stages},
+    target::{Mode, Target},
+};
+use crate::{
+    client::{resource_kind::put, session::Session},
+    commands::local::scratch::Scratch,
+    error::{CliError, Exit},
+    output::Output,
+};
+
+/// The number of records in one commit.
+const BATCH_RECORDS: usize = 200;
+
+pub(super) struct Run<'a> {
+    selection: &'a Selection,
+    aws: AwsClient,
+    pub(super) overwrite: bool,
+}
+
+impl<'a> Run<'a> {
+    /// Connects to the source and names it, because variables such as `AWS_ENDPOINT_URL` override the profile.
+    pub(super) async fn connect(selection: &'a Selection, session: &Session, output: Output) -> Result<Self, CliError> {
+        let generation = Target::new(session, Mode::Plan).generation().await?;
+        let aws = AwsClient::connect(selection.source.clone(), generation).await?;
+        output.note(&format!("reading region {} from {}", aws.region, aws.endpoint));
+        Ok(Self { selection, aws, overwrite: false })
+    }
+
+    pub(super) async fn apply(&self, session: &Session) -> Result<Report, CliError> {
+        let target = Target::new(session, Mode::Plan);
+        let doubts = self.plan(&target, Report::default()).await?.records.into_doubts();
+        let target = Target::new(session, Mode::Apply);
+        let mut migration = self.start(&target).await?;
+        let apis = survey(&mut migration).await?;
+        for batch in doubts.chunks(BATCH_RECORDS) {
+            migration.commit(Vec::new(), batch).await?;
+        }
+        if !doubts.is_empty() {
+            migration.records.reload(&target).await?;
+        }
+        // Revocations must not wait, and a stage that starts to require keys must find them. Plans get new stages afterwards.
+        let mut early = std::mem::take(&mut migration.report);
+        if !migration.earlier_stages.is_empty() {
+            Box::pin(access::copy(&mut migration, &CopiedStages::new())).await?;
+        }
+        std::mem::swap(&mut early, &mut migration.report);
+        Box::pin(copy(&mut migration, apis)).await?;
+        migration.report.include_changes(early);
+        Ok(migration.report)
+    }
+
+    pub(super) async fn copy_usage(&self, target: &Target) -> Result<Report, CliError> {
+        let mut migration = self.start(target).await?;
+        if !self.selection.apis.is_empty() {
+            // This rejects an ID that AWS does not have.
+            migration.read_apis().await?;
+        }
+        access::copy_usage(&mut migration).await?;
+        Ok(migration.report)
+    }
+
+    pub(super) async fn dry_run(&self, session: &Session, scratch: &Scratch) -> Result<Report, CliError> {
+        let target = Target::new(session, Mode::DryRun);
+        let account = target.account().await?;
+        let listed = target.list(Kind::Credential, &[]).await?.into_iter();
+        let names =
+            listed.filter_map(|found| if let document::Kind::Credential(one) = found { Some(one.name) } else { None });
+        // A team's member may not see the default credential.
+        for name in names.chain(account.default_credential.clone()) {
+            let copy = Credential {
+                name,
+                for_functions: Some(true),
+                access_key_id: Some("unused".to_owned()),
+                secret_access_key: Some("unused".to_owned()),
+                ..Credential::default()
+            };
+            scratch.session.change(vec![put(document::Kind::Credential(copy), None)]).await?;
+        }
+        let data_nodes_in_vpc = Some(target.status().await?.data_nodes_in_vpc);
+        scratch.set_account(Account { acme_issuer: None, data_nodes_in_vpc, ..account }).await?;
+        let trial = self.trial(scratch).await?;
+        Ok(self.plan(&target, Report::after(trial)).await?.report)
+    }
+
+    /// Returns the report of a migration to a new cluster.
+    pub(super) async fn trial(&self, scratch: &Scratch) -> Result<Report, CliError> {
+        for id in &self.selection.local_web_acls {
+            let default_action = Some(WafAction { allow: Some(Default::default()), ..WafAction::default() });
+            let acl = WebAcl { id: id.clone(), name: id.clone(), default_action, ..WebAcl::default() };
+            scratch.session.change(vec![put(document::Kind::WebAcl(acl), None)]).await?;
+        }
+        let target = Target::trial(scratch);
+        let mut migration = self.start(&target).await?;
+        let apis = survey(&mut migration).await?;
+        Box::pin(copy(&mut migration, apis)).await?;
+        Ok(migration.report)
+    }
+
+    /// # Errors
+    /// The run would break a serving stage by moving its functions.
+    async fn plan<'b>(&'b self, target: &'b Target, report: Report) -> Result<Migration<'b>, CliError> {
+        let mut migration = self.start(target).await?;
+        migration.report = report;
+        let apis = survey(&mut migration).await?;
+        Box::pin(copy(&mut migration, apis)).await?;
+        let mut diagnostics = migration.report.diagnostics();
+        diagnostics.retain(|diagnostic| diagnostic.severity == "error");
+        if diagnostics.iter().any(|diagnostic| diagnostic.code == CANNOT_MOVE) {
+            let message = "nothing was changed, because moving the functions from Lambda to the data nodes would break a serving \
+                           stage; to leave them where they are, pass --functions keep";
+            return Err(CliError { diagnostics, ..CliError::new(Exit::Failed, CANNOT_MOVE, message) });
+        }
+        Ok(migration)
+    }
+
+    async fn start<'b>(&'b self, target: &'b Target) -> Result<Migration<'b>, CliError> {
+        let Selection { apis, local_web_acls, omitted_waf_rules, functions, .. } = self.selection;
+        let status = target.status().await?;
+        functions.validate(status.level)?;
+        Ok(Migration {
+            aws: &self.aws,
+            target,
+            selected_apis: apis,
+            overwrite: self.overwrite,
+            local_web_acls,
+            omitted_waf_rules,
+            function_flags: functions,
+            function_arns: BTreeMap::new(),
+            event_sources: EventSources::default(),
+            account: Account { data_nodes_in_vpc: Some(status.data_nodes_in_vpc), ..target.account().await? },
+            level: status.level,
+            available: BTreeMap::new(),
+            records: Records::read(target, status.level).await?,
+            earlier_stages: Vec::new(),
+            unrecorded_apis: BTreeSet::new(),
+            has_local_functions: false,
+            report: Report::default(),
+        })
+    }
+}
+
+struct SourceApis {
+    rest: Vec<Value>,
+    routed: Vec<Value>,
+}
+
+/// Reads the selected APIs, and finds what earlier runs have copied from this source.
+async fn survey(migration: &mut Migration<'_>) -> Result<SourceApis, CliError> {
+    let (rest, routed) = migration.read_apis().await?;
+    let mut ids: BTreeSet<_> = rest.iter().map(|api| text(api, "id")).collect();
+    ids.extend(routed.iter().map(|api| text(api, "apiId")));
+    for id in &ids {
+        let stages = local_stages(migration.target, id).await?;
+        let is_recorded =
+            stages.iter().any(|one| migration.records.has(Kind::Stage, &format!("{id}/{}", one.stage_name)));
+        if !stages.is_empty() && !is_recorded {
+            migration.unrecorded_apis.insert((*id).to_owned());
+        }
+        migration.earlier_stages.extend(stages);
+    }
+    // The copying of keys and plans reports these errors.
+    let plans = inventory::list_plans(migration.aws).await.unwrap_or_default();
+    let keys = inventory::list_keys(migration.aws).await.unwrap_or_default();
+    ids.extend(plans.keys().chain(keys.keys()).map(String::as_str));
+    migration.records.identify_source(&ids);
+    Ok(SourceApis { rest, routed })
+}
+
+async fn copy(migration: &mut Migration<'_>, apis: SourceApis) -> Result<(), CliError> {
+    let mut stages = rest_apis::copy(migration, apis.rest).await?;
+    stages.extend(route_apis::copy(migration, apis.routed).await?);
+    event_sources::copy_workers(migration).await?;
+    access::copy(migration, &stages).await?;
+    domains::copy(migration, &stages).await
+}
