@@ -3,62 +3,16 @@
 import json
 import os
 import signal
-import socket
 import subprocess
 
 import pytest
 from aws_proxy import aws_proxy
 from botocore.exceptions import WaiterError
+from check_support import BROKEN, MOCK, api_stack, function, openapi, resource
 from deployed import add_route, function_uri
 from harness import SLUICE, eventually, start_cluster
 from migrate_support import migrate
 from migrate_support import run as run_migration
-
-MOCK = {"type": "mock", "requestTemplates": {"application/json": '{"statusCode": 200}'}, "responses": {"default": {"statusCode": "200"}}}
-BROKEN = MOCK | {"requestTemplates": {"application/json": "#if("}}
-
-
-def openapi(integration):
-    operation = {"x-amazon-apigateway-integration": integration} if integration else {}
-    return {"openapi": "3.0.1", "info": {"title": "pets", "version": "1"}, "paths": {"/pets": {"get": operation}}}
-
-
-def resource(name, **properties):
-    return {"Type": name if "Custom" in name else f"AWS::{name}", "Properties": properties}
-
-
-def function(**properties):
-    role = "arn:aws:iam::000000000000:role/r"
-    return resource("Lambda::Function", **{"Runtime": "python3.12", "Handler": "a.b", "Role": role, "Code": "src/"} | properties)
-
-
-def api_stack(**api):
-    deployment = resource("ApiGateway::Deployment", RestApiId={"Ref": "Api"}, StageName="prod")
-    return {"Api": resource("ApiGateway::RestApi", **api), "Deployment": deployment}
-
-
-@pytest.fixture
-def check(tmp_path):
-    """Writes files, checks them, and returns the sources by name. The user's cluster is a socket that must get no connection."""
-    (tmp_path / "tmp").mkdir()
-
-    def run(files, *arguments, status=0, env=None):
-        for name, content in files.items():
-            (tmp_path / name).write_text(content if isinstance(content, str) else json.dumps(content))
-        variables = {"TMPDIR": str(tmp_path / "tmp"), "SLUICE_CONTROL": run.url, "SLUICE_CONTEXT": "absent"} | (env or {})
-        output = [] if "--markdown" in arguments else ["-o", "json"]
-        command = [SLUICE, "check", *arguments, *output]
-        done = subprocess.run(command, cwd=tmp_path, capture_output=True, text=True, timeout=300, check=False, env=os.environ | variables)
-        assert done.returncode == status, done.stdout + done.stderr
-        assert not list((tmp_path / "tmp").iterdir())
-        with pytest.raises(BlockingIOError):
-            listener.accept()
-        return {one["source"]: one for one in json.loads(done.stdout)["sources"]} if output and done.stdout else done.stdout
-
-    with socket.create_server(("127.0.0.1", 0)) as listener:
-        listener.setblocking(False)
-        run.url = f"http://127.0.0.1:{listener.getsockname()[1]}"
-        yield run
 
 
 def text(source, category):

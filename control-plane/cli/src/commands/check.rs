@@ -4,7 +4,9 @@
 
 mod deployed;
 mod failing;
+mod markdown;
 mod package;
+mod rejection;
 mod report;
 mod review;
 mod settings;

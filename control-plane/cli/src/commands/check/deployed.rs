@@ -107,11 +107,7 @@ async fn compile(session: &Session, api_id: &str, review: &mut Review) {
         Ok(reply) => review.extend(Some(&api_id), reply.diagnostics),
         // Another stack or a later command may add the routes.
         Err(error) if error.diagnostics.iter().any(|found| matches!(&*found.code, "no-methods" | "no-routes")) => {
-            review.push(
-                Some(&api_id),
-                Category::Step,
-                Diagnostic::warning("no-routes", "", "the API has no routes yet"),
-            );
+            review.push(Some(&api_id), Category::Step, Diagnostic::error("no-routes", "", "the API has no routes yet"));
         }
         Err(error) => review.fail(Some(&api_id), error),
     }
@@ -134,7 +130,7 @@ async fn export(session: &Session, kind: &str, id: Option<&str>) -> Result<Vec<O
 fn add_notes(object: &Object, prefix: &str, api: Option<&str>, review: &mut Review) {
     let spec: Value = serde_json::from_str(&object.spec_json).unwrap_or_default();
     if object.kind == "RestApi" {
-        super::failing::methods(&spec).into_iter().for_each(|error| review.push(api, Category::Blocker, error));
+        review.extend(api, super::failing::methods(&spec));
     }
     let mut pending = vec![(String::new(), &spec)];
     // A migration has its own warning about an absent policy.
@@ -148,7 +144,7 @@ fn add_notes(object: &Object, prefix: &str, api: Option<&str>, review: &mut Revi
             Value::Array(items) => pending.extend(items.iter().rev().map(|item| (path.clone(), item))),
             _ => {
                 let text = value.as_str().map_or_else(|| value.to_string(), str::to_owned);
-                let line = format!("{} {path}={text:.2000}", object.kind);
+                let line = format!("{} {path}={text}", object.kind);
                 for (found, note) in NOTES.iter().filter_map(|(pattern, note)| Some((pattern.captures(&line)?, note))) {
                     let (mut message, mut remedy) = (String::new(), String::new());
                     found.expand(&note.message, &mut message);
@@ -173,6 +169,10 @@ async fn add_problems(session: &Session, callers: &Callers, review: &mut Review)
                 vec![Some(id)]
             }
             ["function", name, _] => owners(review, callers, Some(name)),
+            ["object", kind, field] => {
+                problem.at = format!("{kind} {field}");
+                vec![None]
+            }
             ["role", _] => vec![None],
             ["stack", _, property] => {
                 problem.at = format!("Resources.{property}");

@@ -57,6 +57,13 @@
   message: a private API is served only on the data nodes' private listener
   remedy: start them with `--listen-private-http ADDRESS`
 
+# Not checked
+- when: '(?s)Api .*Templates?(\.[^=]*)?=.*\$!?\{?[\w.]+\.format\(\s*"?\$'
+  category: unchecked
+  code: template-format
+  message: a template calls `format` with a computed format, which fails if it has %e, %g, %a, %h, %t or the flag `#`, `(` or `<`
+  remedy: write the format as a constant in the call
+
 # What stays outside
 - when: 'Api .*\.(?:uri|integrationUri)=(https?://)(?:[^/@]*@)?([^/?]+)'
   category: outside

@@ -2,7 +2,10 @@
 
 use serde_json::{Value, json};
 
-use super::review::{Category, Finding, Review, Verdict};
+use super::{
+    markdown::{inline, literal, single_line},
+    review::{Category, Finding, Review, Verdict},
+};
 use crate::output::{
     Output,
     table::{self, Column, column},
@@ -54,29 +57,26 @@ fn to_json(review: &Review) -> Value {
     json!({"source": review.source, "verdict": verdict, "findings": list(None), "apis": apis.collect::<Value>()})
 }
 
-/// Escapes the text outside code spans.
-fn escaped(text: &str) -> String {
-    let escape = |text: &str| {
-        text.chars().flat_map(|one| r"\*_<>[]|&".contains(one).then_some('\\').into_iter().chain([one])).collect()
-    };
-    let is_paired = text.matches('`').count().is_multiple_of(2);
-    let parts = text.split('`').enumerate();
-    let parts = parts.map(|(index, part)| if is_paired && index % 2 == 1 { part.to_owned() } else { escape(part) });
-    parts.collect::<Vec<String>>().join("`").replace('\n', " ")
-}
-
 fn section(title: &str, findings: &[&Finding], is_markdown: bool) -> String {
-    let mut lines = vec![if is_markdown { format!("## {}", escaped(title)) } else { title.to_owned() }];
+    let mut lines = vec![if is_markdown { format!("## {}", literal(title)) } else { single_line(title) }];
     for group in findings.chunk_by(|one, other| one.category == other.category) {
         let heading = heading(group[0].category);
         lines.push(if is_markdown { format!("\n### {heading}\n") } else { format!("  {heading}:") });
         for Finding { diagnostic: found, .. } in group {
             let text =
                 if found.at.is_empty() { found.message.clone() } else { format!("{}: {}", found.at, found.message) };
-            lines.push(if is_markdown { format!("- {}", escaped(&text)) } else { format!("    - {text}") });
+            lines.push(if is_markdown {
+                format!("- {}", inline(&text))
+            } else {
+                format!("    - {}", single_line(&text))
+            });
             if !found.hint.is_empty() {
                 let remedy = format!("remedy: {}", found.hint);
-                lines.push(if is_markdown { format!("  - {}", escaped(&remedy)) } else { format!("      {remedy}") });
+                lines.push(if is_markdown {
+                    format!("  - {}", inline(&remedy))
+                } else {
+                    format!("      {}", single_line(&remedy))
+                });
             }
         }
     }
@@ -92,14 +92,14 @@ pub(super) fn print(reviews: &[Review], output: Output, is_markdown: bool) {
             let (found, verdict) = (findings(review, id), words(review.verdict_of(id)).1);
             if id.is_some() || review.apis.is_empty() || (review.is_account && !found.is_empty()) {
                 let [api, kind] = [name.as_str(), kind].map(|text| if text.is_empty() { "-" } else { text });
-                rows.push(json!({"source": review.source, "api": api, "kind": kind, "verdict": verdict}));
+                rows.push(json!({"source": single_line(&review.source), "api": single_line(api), "kind": kind, "verdict": verdict}));
             }
             let title = if id.is_some() { format!("{}: {name}", review.source) } else { review.source.clone() };
             sections.extend((!found.is_empty()).then(|| section(&title, &found, is_markdown)));
         }
     }
     let summary = if is_markdown {
-        let cell = |row: &Value, key: &str| escaped(&row[key].as_str().unwrap_or_default().replace('`', "'"));
+        let cell = |row: &Value, key: &str| literal(row[key].as_str().unwrap_or_default());
         let line =
             |row| format!("\n| {} |", ["source", "api", "kind", "verdict"].map(|key| cell(row, key)).join(" | "));
         let lines: String = rows.iter().map(line).collect();

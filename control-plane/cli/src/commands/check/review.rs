@@ -1,37 +1,10 @@
 //! The findings about one source, and the verdicts that follow from them.
 
 use serde::Deserialize;
-use sluice_aws::PLACEHOLDER;
-use sluice_model::Diagnostic;
-use sluice_proto::model::Account;
+use sluice_model::{Code, Diagnostic, Effect};
 
-use crate::{commands::migrate::ROUTE_FAILS, error::CliError};
-
-/// The codes of diagnostics that name something for an admin to provide.
-const STEP_CODES: &str = "account-differs certificate-missing client-certificate-replaced code-not-exported credential-missing \
-    database-required function-denied function-missing identities-not-copied invocation-role-missing mapping-disabled not-deployed \
-    private-api private-key-not-copied role-not-copied stage-variable-missing vpc-link-missing vpc-link-unmapped \
-    connections-api functions-remote authorizer-id-differs client-certificate-not-copied closed credential-restricted \
-    function-architecture-mismatch function-extension-unsupported function-runtime-missing level-too-low mapping-not-copied \
-    stage-not-copied variable-unresolved alarm-credential-missing api-address-unreachable";
-/// The codes of warnings about a route that is not served, or can only fail.
-const BLOCKER_CODES: &str =
-    "auto-deploy-failed binary-mock integration-missing integration-unsupported path-left-out verb-left-out";
-/// The codes of warnings that leave every route working. `*` stands for any start or end. A warning that no list has is not checked.
-const DIFFERENCE_CODES: &str = "*-ignored *-local *-nonstandard *-not-enforced *-not-served *-removed *-unused cache-* documentation-* \
-    mcp-* model-* no-* policy* ambiguous-variable auth-conflict aws-limit bot-control canary-not-copied client-intermediates \
-    default-credential-used default-endpoint-enabled description-cut export-incomplete function-dead-letter-unsupported \
-    function-runtime-mismatch function-setting-unenforced function-unrestricted invalid-mapping invalid-media-type mapping-enabled more \
-    not-evaluated nothing-to-watch parameter-left-out paths-missing provisioned-per-node response-replaced routing-mode \
-    search-string-encoding security-alternatives servers-invalid setting-not-copied sibling-variables undeployed-changes-included \
-    unknown-variable unprotected-domain unused-certificate usage-not-copied waf-rule-omitted alarm-without-data \
-    function-trigger-unsupported role-unusable-outside";
-/// An error that names one of these commands disappears once an admin has run it.
-const STEP_COMMANDS: [&str; 6] =
-    ["account set", "certificate import", "credential create", "layer publish", "trust-store create", "vpc-link "];
-/// The codes of errors that say nothing about the configuration.
-const UNCHECKED_CODES: [&str; 6] =
-    ["aws-denied", "aws-error", "aws-unreachable", "deadline-exceeded", "outcome-unknown", "unavailable"];
+use super::rejection::{self, has_placeholder};
+use crate::{codes, commands::migrate::ROUTE_FAILS, error::CliError};
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 pub(super) enum Verdict {
@@ -54,27 +27,21 @@ pub(super) enum Category {
 
 impl Category {
     pub(super) fn from_diagnostic(diagnostic: &Diagnostic) -> Self {
-        let text = format!("{} {}", diagnostic.message, diagnostic.hint);
-        let names_step = STEP_COMMANDS.iter().any(|command| text.contains(&format!("`sluice {command}")))
-            // An invented value is no reason to skip anything.
-            || (text.contains("`sluice account add") && !has_placeholder(&text));
-        let code = &*diagnostic.code;
-        let is_in = |list: &str| {
-            list.split(' ').any(|entry| match entry.split_once('*') {
-                Some((start, end)) => code.starts_with(start) && code.ends_with(end),
-                None => entry == code,
-            })
-        };
-        let fails = diagnostic.is_error() || is_in(BLOCKER_CODES) || text.contains("rejects every request");
-        if is_in(STEP_CODES) || (names_step && (diagnostic.is_error() || diagnostic.code == "setting-not-copied")) {
+        match codes::find_any(&diagnostic.code) {
+            Some(code) if code.has_step() => Self::Step,
+            _ if diagnostic.is_error() => Self::from_error(diagnostic),
+            Some(code) if code.is_blocking() => Self::Blocker,
+            Some(code) if code.effect() == Effect::Neither => Self::Difference,
+            _ => Self::Unchecked,
+        }
+    }
+
+    fn from_error(error: &Diagnostic) -> Self {
+        // A failed call of this command says nothing about the configuration.
+        let is_failed_call = codes::find(&error.code).map(Code::effect) == Some(Effect::Unknown);
+        if rejection::names_step(error) {
             Self::Step
-        } else if !fails {
-            if is_in(DIFFERENCE_CODES) { Self::Difference } else { Self::Unchecked }
-        } else if UNCHECKED_CODES.contains(&code)
-            || (text.starts_with("the environment variable ") && text.contains(" is not set"))
-            || has_placeholder(&text)
-            || text.contains("`sluice addon")
-        {
+        } else if is_failed_call || rejection::lacks_input(error) {
             Self::Unchecked
         } else {
             Self::Blocker
@@ -84,24 +51,6 @@ impl Category {
 
 pub(super) fn is_step(diagnostic: &Diagnostic) -> bool {
     Category::from_diagnostic(diagnostic) == Category::Step
-}
-
-/// Returns settings that allow all that an admin can allow, and that map the layers which `steps` name.
-pub(super) fn account_after(steps: &[Diagnostic]) -> Account {
-    let words = steps.iter().flat_map(|step| step.message.split([' ', ',']));
-    let layers = words.filter(|word| word.starts_with("arn:") && word.contains(":layer:") && !word.contains('='));
-    Account {
-        stack_resource_types: vec!["*".to_owned()],
-        relay_services: vec!["*".to_owned()],
-        layer_mappings: layers.map(|arn| (arn.to_owned(), String::new())).collect(),
-        data_nodes_in_vpc: Some(true),
-        ..Account::default()
-    }
-}
-
-/// Returns whether `text` quotes an invented value, as opposed to using the word.
-fn has_placeholder(text: &str) -> bool {
-    text.split(PLACEHOLDER).skip(1).any(|rest| rest.bytes().take_while(u8::is_ascii_hexdigit).count() >= 9)
 }
 
 #[derive(Debug)]
@@ -226,5 +175,21 @@ mod tests {
     fn unknown_warning_is_not_ready() {
         let category = |code: &'static str| Category::from_diagnostic(&Diagnostic::warning(code, "", ""));
         assert_eq!(["brand-new", "field-ignored"].map(category), [Category::Unchecked, Category::Difference]);
+        assert_eq!(["new-ignored", "policy-new", "model-new"].map(category), [Category::Unchecked; 3]);
+    }
+
+    #[test]
+    fn the_effect_decides_and_an_error_is_never_harmless() {
+        for (code, as_warning, as_error) in [
+            (codes::BINARY_MOCK, Category::Blocker, Category::Blocker),
+            (codes::SECURITY_NOT_ENFORCED, Category::Blocker, Category::Blocker),
+            (codes::FUNCTION_MISSING, Category::Step, Category::Step),
+            (codes::INVALID_MAPPING, Category::Difference, Category::Blocker),
+            (codes::SCHEMA_LOOP, Category::Unchecked, Category::Blocker),
+            (codes::AWS_DENIED, Category::Unchecked, Category::Unchecked),
+        ] {
+            assert_eq!(Category::from_diagnostic(&Diagnostic::warning(code, "", "")), as_warning, "{code:?}");
+            assert_eq!(Category::from_diagnostic(&Diagnostic::error(code, "", "")), as_error, "{code:?}");
+        }
     }
 }

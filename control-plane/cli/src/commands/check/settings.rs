@@ -10,7 +10,10 @@ use sluice_model::{
 };
 use sluice_proto::model::{Account, StackOverrides};
 
-use super::review::{Category, Finding, Review, account_after};
+use super::{
+    rejection::account_after,
+    review::{Category, Finding, Review},
+};
 use crate::commands::access::account::entries::parse_skip;
 
 /// The name and the region of the stack on the temporary node.

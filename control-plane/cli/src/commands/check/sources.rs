@@ -12,7 +12,8 @@ use sluice_proto::admin::ImportStart;
 use super::{
     deployed,
     package::Values,
-    review::{Api, Category, Review, account_after, is_step},
+    rejection::account_after,
+    review::{Api, Category, Review, is_step},
     settings::StackFlags,
     stack,
 };
