@@ -49,7 +49,8 @@ Exit status:
   5  The change was committed, but not every data node served it before the timeout
   6  The rollout that the command followed was not promoted
   7  `deployment diff --fail-on-breaking` found a breaking change
-  8  `compare` could not compare anything"
+  8  `compare` could not compare anything
+  9  `compare` compared less than --min-coverage requires"
 )]
 pub(crate) struct Cli {
     #[command(flatten)]

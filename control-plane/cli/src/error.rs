@@ -28,6 +28,8 @@ pub(crate) enum Exit {
     Breaking = 7,
     /// `compare` found neither a difference nor evidence of equality.
     NothingCompared = 8,
+    /// `compare` found no difference, but compared less than `--min-coverage` requires.
+    LowCoverage = 9,
 }
 
 impl From<Exit> for ExitCode {

@@ -57,12 +57,12 @@ VARYING = {
 }
 
 
-def varying(name, side, query, count):
-    """Returns a body. The old size changes with each request, unless the query makes the size random on both sides."""
+def varying(name, side, is_random, count):
+    """Returns a body. The old size changes with each request, unless the size is random on both sides."""
     if name == "opaque":
         return ids(1)[0]
     old, different, _ = VARYING[name]
-    body = old(random.randint(1, 3)) if query else old(1 + count // 2 % 3) if side == "old" else different
+    body = old(random.randint(1, 3)) if is_random else old(1 + count // 2 % 3) if side == "old" else different
     return body if isinstance(body, str) else json.dumps(body)
 
 
@@ -128,7 +128,7 @@ class Handler(BaseHTTPRequestHandler):
             headers["Content-Type"] = "text/html"
             data = f"<p>{body['time']}</p>\n<p id={body['id']}>{'Bye' if planted else 'Hello'}</p>\n".encode()
         if "varying" in segments:
-            data = varying(name, side, self.path.partition("?")[2], len(self.server.seen) - 1).encode()
+            data = varying(name, side, "random" in segments, len(self.server.seen) - 1).encode()
         if name.endswith("0") and side == "old":
             data, headers["Content-Encoding"] = gzip.compress(data), "gzip"
         head = "".join(f"{name}: {value}\r\n" for name, value in (headers | {"Content-Length": len(data), "Connection": "close"}).items())
@@ -192,7 +192,8 @@ def differences(report):
 
 
 def sent(server, side):
-    return [f"{method} {path.removeprefix(f'/{side}')}" for method, path, *_ in server.seen if path.startswith(f"/{side}/")]
+    """Returns the distinct requests that one side received, in order."""
+    return list(dict.fromkeys(f"{method} {path.removeprefix(f'/{side}')}" for method, path, *_ in server.seen if path.startswith(f"/{side}/")))
 
 
 def har(*requests):
@@ -200,6 +201,7 @@ def har(*requests):
     return {"log": {"version": "1.2", "pages": [{"id": "entries"}], "entries": entries}}
 
 
+@pytest.mark.slow
 def test_a_thousand_equal_requests_have_no_difference(compare, server):
     lines = [f"/pets/{n}" for n in range(800)] + [f"/pages/a/text{n}" for n in range(150)] + [f"HEAD /pets?page={n}" for n in range(50)]
     report = compare(lines, "--samples", "1000")
@@ -210,7 +212,8 @@ def test_a_thousand_equal_requests_have_no_difference(compare, server):
         "GET /planted/{id}": ("not exercised", 0),
         "GET /status/{id}": ("not exercised", 0),
     }
-    assert [path.split("/")[1] for _, path, *_ in server.seen] == ["old", "new", "old"] * 1000
+    # IDs and times need no repetition. One more request has no credentials.
+    assert [path.split("/")[1] for method, path, *_ in server.seen if method == "HEAD"] == ["old", "new", "old"] * 51
 
 
 def test_each_planted_difference_is_found(compare):
@@ -229,9 +232,10 @@ def test_noise_does_not_hide_another_body(compare):
         assert location in [difference["at"] for difference in differences(compare([f"/pages/varying/{name}"], status=1))], name
 
 
-def test_equal_bodies_of_varying_size_have_no_difference(compare):
-    report = compare([f"/pages/varying/{name}?{n}" for name in VARYING for n in range(60)], "--samples", "1000")
-    assert routes(report)["GET /pages/{id+}"]["equal"] == 60 * len(VARYING)
+@pytest.mark.parametrize("count", [5, pytest.param(60, marks=pytest.mark.slow)])
+def test_equal_bodies_of_varying_size_have_no_difference(compare, count):
+    report = compare([f"/pages/varying/random/{name}?{n}" for name in VARYING for n in range(count)], "--samples", "1000")
+    assert routes(report)["GET /pages/{id+}"]["equal"] == count * len(VARYING)
 
 
 def test_a_body_that_is_all_noise_is_not_evidence(compare):
@@ -328,7 +332,7 @@ def test_only_urls_of_the_stage_are_used(compare, cluster, server, rest):
     posts = [{"method": "POST", "url": url, "postData": {"text": "password"}} for url in foreign]
     own = [{"url": f"https://{domain.upper()}:443/prod/pets/a"}, {"url": f"{server.url}/old/pets/b"}]
     report = compare(json.dumps(har(*posts, *own)), "--send", "POST")
-    assert (sorted(sent(server, "new")), len(server.seen)) == (["GET /pets/a", "GET /pets/b"], 6)
+    assert (sorted(sent(server, "new")), len(server.seen)) == (["GET /pets/a", "GET /pets/b"], 9)
     assert (sum(report["skippedHosts"].values()), report["skippedHosts"]["login.example.org"]) == (4, 1)
     text = compare(foreign, status=8, output="table")
     assert ("login.example.org (1x)" in text, "name its host with --host" in text, "secret" in text, server.seen) == (True, True, False, [])
@@ -367,7 +371,7 @@ def test_no_output_contains_credentials(compare, server, tmp_path):
         text = str(compare(["/pets/echo?token=query-secret"], *flags, status=1, env=env, output=output))
         assert "$.echo" in text
         assert "secret" not in text
-    assert {(headers["X-Api-Key"], headers["Authorization"]) for _, _, headers, _ in server.seen} == {("file-secret", env["TOKEN"])}
+    assert {(headers["X-Api-Key"], headers["Authorization"]) for _, _, headers, _ in server.seen if "Origin" not in headers} == {("file-secret", env["TOKEN"])}
     assert "secret" not in compare(["/pets"], "--header-env", "Authorization=Bearer secret", status=2, output="table")
     assert "secret" not in compare(["/pets"], against=server.url.replace("//", "//user:secret@"), status=2, output="table")
     for line in ("secret", "Host: secret", "X-HTTP-Method-Override: secret"):
@@ -377,17 +381,17 @@ def test_no_output_contains_credentials(compare, server, tmp_path):
         assert "secret" not in message
 
 
-def test_failures_are_not_evidence(compare, server):
-    report = compare([f"/status/{pair}" for pair in ("401-403", "429-200", "200-429", "500-500", "503-503")], status=8)
+def test_failures_on_both_sides_are_not_evidence(compare, server):
+    report = compare([f"/status/{pair}" for pair in ("401-401", "404-404", "429-429", "500-500", "503-503")], status=8)
     assert list(routes(report)["GET /status/{id}"]["inconclusive"]) == [
-        "authorization failed on both sides (401 and 403)",
+        "authorization failed on both sides (401 and 401)",
+        "not found on both sides (404)",
         "the backend failed on both sides (500)",
         "the backend failed on both sides (503)",
-        "throttled by Sluice",
         "throttled by the old gateway",
     ]
     compare(["/status/200-403"], status=1)
-    compare([CLF_LINES[0].replace("/pets", "/status/404-404").replace(" 200 ", " 404 ")])
+    compare([CLF_LINES[0].replace("/pets", "/status/404-404").replace(" 200 ", " 404 ")], status=8)
     for content in (CLF_LINES[0].replace("/pets", "/status/404-404"), json.dumps(har({"url": "/status/404-404"}))):
         assert routes(compare(content, status=8))["GET /status/{id}"]["inconclusive"] == {"recorded as a success, but 404 on both sides": 1}
     # The server does not speak TLS.
@@ -399,7 +403,7 @@ def test_requests_are_sampled_and_paced(compare, server):
     start = time.monotonic()
     report = compare([f"/pets/x{n % 50}" for n in range(500)] + ["/pets"], "--samples", "2", "--rate", "16/s")
     assert time.monotonic() - start > 0.5
-    assert (report["requests"], len(server.seen)) == (501, 9)
+    assert (report["requests"], len(server.seen)) == (501, 15)
 
 
 def test_an_error_is_not_a_difference(cluster, server):

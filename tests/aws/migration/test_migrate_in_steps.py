@@ -160,7 +160,7 @@ def test_the_manuals_commands_move_an_api(aws, tmp_path):
         invocations.clear()
         follow("sluice compare", old)
         target.cli("route", "test", api_id, "GET", "/pets/3", "--stage", "prod")
-        assert sorted(event["pathParameters"]["id"] for event in invocations) == ["1", "2", "3"]
+        assert sorted(event["pathParameters"]["id"] for event in invocations) == ["1", "1", "2", "3"]
         follow("sluice account set", source | account | {" --functions remote": ""}, slice(-1, None))
         wait_for(lambda: (invocations.clear(), expect(target, api_id, code="one"), len(invocations))[-1], 0)
         follow("sluice compare", old)

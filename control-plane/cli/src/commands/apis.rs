@@ -1,7 +1,7 @@
 //! Commands for APIs and their routes, deployments and stages.
 
 pub(crate) mod api;
-mod canary;
+pub(crate) mod canary;
 pub(crate) mod deploy;
 pub(crate) mod deployment;
 pub(crate) mod rollout;

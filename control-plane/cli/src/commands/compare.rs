@@ -1,14 +1,18 @@
 //! `compare`: checks that a stage responds like the gateway that it replaces.
 //!
 //! `reader` and `record` parse the files, `sample` routes the requests and selects some, `replay` sends those through `gateway`, and
-//! `difference` compares the responses. Only `gateway` connects to anything, and only to the two gateways.
+//! `trial` decides when the responses support a verdict. Only `gateway` connects to anything, and only to the two gateways.
 
+mod call;
+mod content;
 mod difference;
 mod entry;
+mod evidence;
 mod files;
 mod gateway;
 mod log_format;
 mod noise;
+mod pool;
 mod reader;
 mod record;
 mod redact;
@@ -18,6 +22,7 @@ mod routes;
 mod rows;
 mod sample;
 mod scope;
+mod trial;
 
 use std::{
     path::PathBuf,
@@ -25,7 +30,7 @@ use std::{
 };
 
 use clap::{Args, builder::PossibleValuesParser};
-use http::{HeaderName, uri::Authority};
+use http::{HeaderName, HeaderValue, uri::Authority};
 use indicatif::ProgressBar;
 use sluice_model::{
     aws_account::DEFAULT_REGION,
@@ -52,7 +57,7 @@ use crate::{
         kinds::{API, STAGE},
         session::Session,
     },
-    commands::apis::{api::url::default_endpoint, route::routes_of},
+    commands::apis::{api::url::default_endpoint, canary::percent, route::routes_of},
     error::{CliError, Exit},
     input::files::bar,
     output::Output,
@@ -63,10 +68,11 @@ const PROGRESS_INTERVAL: Duration = Duration::from_secs(5);
 
 #[derive(Debug, Args)]
 #[command(after_help = "\
-Every request is routed and checked against the logged route. A sample of the GET and HEAD requests is sent to the
-old gateway twice and to Sluice once; what differs between the two old responses is noise.
+Every request is routed and checked against the logged route. A sample of the GET and HEAD requests, chosen by traffic and
+by path shape, is sent to both gateways, with and without credentials. A request is repeated to tell a difference from noise.
 
-The exit status is 0 if there is no difference, 1 if there is one, 8 if nothing could be compared, and 2 or 3 for an error.
+The exit status is 0 if there is no difference, 1 if there is one, 8 if nothing could be compared, 9 if --min-coverage is
+not met, and 2 or 3 for an error.
 
 Examples:
   sluice compare pets --stage prod --against https://a1b2c3d4e5.execute-api.eu-west-1.amazonaws.com/prod --requests access.log.gz
@@ -121,9 +127,12 @@ pub(crate) struct Compare {
     /// Header name, JSON path such as '$.items[*].id', or `body`, to leave out of the comparison; may be repeated
     #[arg(long, value_parser = location, value_name = "LOCATION")]
     ignore: Vec<String>,
-    /// Maximum number of distinct requests to send for each route; 0 only checks the logged routes
+    /// Maximum number of distinct logged requests to send for each route; 0 only checks the logged routes
     #[arg(long, default_value_t = 20, value_parser = clap::value_parser!(u16).range(..=10_000), value_name = "COUNT")]
     samples: u16,
+    /// Exit with status 9 if less than this share of the logged requests was compared; 100 fails on any partly compared route
+    #[arg(long, value_parser = percent, value_name = "PERCENT")]
+    min_coverage: Option<f64>,
     /// Maximum rate of requests to both gateways together, such as 5/s or 100/m, or `none`
     #[arg(long, default_value = "5/s", value_parser = request_interval)]
     rate: Duration,
@@ -146,6 +155,13 @@ fn location(text: &str) -> Result<String, &'static str> {
     let name =
         text.parse::<HeaderName>().map_err(|_| "expected a header name, a JSON path that starts with $, or body")?;
     Ok(name.to_string())
+}
+
+/// Returns an origin that the API's CORS configuration allows, if it names one. A wildcard allows the fallback.
+fn allowed_origin(api: &RestApi) -> HeaderValue {
+    let origins = api.cors_configuration.iter().flat_map(|cors| &cors.allow_origins);
+    let origin = origins.filter(|origin| !origin.contains('*')).find_map(|origin| origin.parse().ok());
+    origin.unwrap_or(HeaderValue::from_static("https://example.com"))
 }
 
 impl Compare {
@@ -188,17 +204,17 @@ impl Compare {
             report.problem = (good_minus_bad < 0).then(problem).or(report.problem);
         }
         let mut traffic = sampler.traffic;
-        if traffic.iter().any(|route| route.needs_signature && !route.samples.is_empty()) {
+        if traffic.iter().any(|route| route.needs_signature && route.pool.requests > 0) {
             self.load_credentials(&mut replay).await?;
         }
-        progress.start_comparing(traffic.iter().map(|route| route.samples.len() as u64).sum());
+        progress.start_comparing(traffic.iter().map(|route| route.pool.len().min(self.samples.into()) as u64).sum());
         for route in &mut traffic {
-            replay.route(route, &mut || progress.advance()).await;
+            replay.route(route, self.samples.into(), &mut || progress.advance()).await;
         }
         progress.bar.finish_and_clear();
         let routes = traffic.into_iter().map(|RouteTraffic { report, .. }| report);
         report.routes = routes.filter(|route| route.route != NO_ROUTE || route.requests > 0).collect();
-        let exit = report.exit(self.samples.into());
+        let exit = report.exit(self.samples.into(), self.min_coverage.unwrap_or_default());
         report.print(session.output, exit, self.samples.into());
         Ok(exit)
     }
@@ -267,7 +283,17 @@ impl Compare {
         let mut pace = (!self.rate.is_zero()).then(|| interval(self.rate));
         pace.iter_mut().for_each(|pace| pace.set_missed_tick_behavior(MissedTickBehavior::Delay));
         let rules = Rules { ignored: self.ignore.clone(), aliases };
-        Ok(Replay { old, new, headers, rules, redactor, pace, timeout: self.request_timeout, shares_domain: false })
+        Ok(Replay {
+            old,
+            new,
+            headers,
+            origin: allowed_origin(api),
+            rules,
+            redactor,
+            pace,
+            timeout: self.request_timeout,
+            shares_domain: false,
+        })
     }
 
     /// Rejects sending credentials over the network in plain text, unless the user chose the URL.

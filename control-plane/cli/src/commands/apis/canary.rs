@@ -117,7 +117,7 @@ pub(crate) fn canary_of(stage: &Value) -> Option<&str> {
 }
 
 /// Parses a percentage such as `5`, `0.5` or `5%`.
-pub(super) fn percent(text: &str) -> Result<f64, String> {
+pub(crate) fn percent(text: &str) -> Result<f64, String> {
     let number = text.strip_suffix('%').unwrap_or(text).trim_end().parse::<f64>().ok();
     let percent = number.filter(|number| (0.0..=100.0).contains(number));
     percent.ok_or_else(|| format!("expected 0 to 100 percent, found `{text}`"))

@@ -1,68 +1,67 @@
-//! Compares Sluice's response with the old gateway's two, and finds the differences that are not noise.
+//! Compares the headers and bodies of all responses to one request, location by location.
 //!
-//! A difference describes a value by its type and size, because a response may contain credentials.
+//! Where the old responses agree, Sluice's must be equal. Where they vary, Sluice's must have their form.
 
-use std::{collections::BTreeSet, io::Read, sync::LazyLock};
-
-use bytes::Bytes;
-use http::{Response, header};
-use regex::{Regex, bytes::Captures};
-use serde_json::{Map, Value};
-use sluice_model::Digest;
-
-use super::{
-    gateway::BODY_BYTES_MAX,
-    noise::{Noise, Token, fixed_prefix, is_id, mask_current_times, words},
+use std::{
+    collections::BTreeSet,
+    hash::{BuildHasher as _, BuildHasherDefault, DefaultHasher, Hash},
+    sync::LazyLock,
 };
 
-/// The headers of the connection, of the message's framing and of the gateway's own infrastructure.
-const IGNORED_HEADERS: &str = "age alt-svc apigw-requestid connection content-length date keep-alive server transfer-encoding via \
-    x-amz-apigw-id x-amz-cf-id x-amz-cf-pop x-amzn-requestid x-amzn-trace-id x-amzn-remapped-connection \
-    x-amzn-remapped-content-length x-amzn-remapped-date x-amzn-remapped-x-amzn-requestid";
-/// The headers whose values a report shows.
-const PUBLIC_HEADERS: &str = "content-type content-language cache-control allow vary x-amzn-errortype \
-    access-control-allow-origin access-control-allow-methods access-control-allow-credentials access-control-max-age";
+use regex::Regex;
+use serde_json::{Map, Value};
+
+use super::{
+    content::{Content, EXACT, TEXT, describe, kind, lines},
+    evidence::{Deviation, Sides, is_constant},
+    noise::{self, is_id, numbers_differ, words},
+};
+
+pub(super) const STATUS: &str = "status";
 const HEADER: &str = "header";
-const TEXT: &str = "body";
 const JSON: &str = "$";
-/// The limit on differences in one response.
+/// The limit on differences for one request.
 const DIFFERENCES_MAX: usize = 50;
-const TOKENS_MAX: usize = 32;
 /// The number of words at each end of a varying text whose order is compared.
 const AFFIX_WORDS_MAX: usize = 16;
-/// Starts a string that stands for a number with more digits than an `f64` has.
-const EXACT: &str = "\0#";
 
 static INDEX: LazyLock<Regex> = LazyLock::new(|| Regex::new(r"\[[0-9]+\]").expect("the pattern is valid"));
-static STRING_OR_LONG_NUMBER: LazyLock<regex::bytes::Regex> = LazyLock::new(|| {
-    let pattern = r#"(?s-u)"(?:[^"\\]|\\.)*"|-?[0-9][0-9.]{15,}(?:[eE][+-]?[0-9]+)?"#;
-    regex::bytes::Regex::new(pattern).expect("the pattern is valid")
-});
 
-/// The first old value, the second old value and Sluice's value. `None` means absent.
-type Values<'a> = [Option<&'a Value>; 3];
+/// The values at one location. `None` means absent.
+type Values<'a> = Sides<Option<&'a Value>>;
 
 pub(super) struct Difference {
     /// `status`, `header NAME`, a JSON path, `body` or `body line N`.
     pub(super) location: String,
     pub(super) old: String,
     pub(super) new: String,
-    /// The differing values, if later noise may explain them.
-    tokens: Option<Vec<Token>>,
 }
 
 impl Difference {
-    pub(super) fn is_noise(&self, noise: &Noise) -> bool {
-        self.tokens.as_ref().is_some_and(|tokens| noise.explains(tokens))
+    /// Returns the key that differences of one kind share.
+    pub(super) fn group(&self) -> String {
+        if self.location == STATUS { format!("{} {}", self.old, self.new) } else { without_indexes(&self.location) }
     }
 }
 
+#[derive(Default)]
+pub(super) struct Comparison {
+    pub(super) confirmed: Vec<Difference>,
+    /// The differences that more responses would confirm or dismiss.
+    pub(super) doubtful: Vec<(Difference, Deviation)>,
+    /// The locations whose values are not all equal, but are excused.
+    pub(super) noise: BTreeSet<String>,
+    /// Whether the old bodies have nothing in common.
+    pub(super) is_all_noise: bool,
+}
+
 /// Replaces the array indexes in a location with `*`.
-pub(super) fn without_indexes(location: &str) -> String {
+fn without_indexes(location: &str) -> String {
     INDEX.replace_all(location, "[*]").into_owned()
 }
 
 /// The settings of all comparisons.
+#[derive(Default)]
 pub(super) struct Rules {
     /// The locations of `--ignore`: lower-case header names, JSON paths and `body`.
     pub(super) ignored: Vec<String>,
@@ -71,33 +70,18 @@ pub(super) struct Rules {
 }
 
 impl Rules {
-    /// Compares responses whose old statuses are equal. `second` is `None` if the request was sent once. `now` is in Unix seconds.
-    /// Also returns whether the whole body is noise.
-    pub(super) fn compare(
-        &self,
-        (first, second): (&Response<Bytes>, Option<&Response<Bytes>>),
-        new: &Response<Bytes>,
-        noise: &mut Noise,
-        now: i64,
-    ) -> (Vec<Difference>, bool) {
-        if first.status() != new.status() {
-            let [old, new] = [first, new].map(|response| response.status().as_str().to_owned());
-            return (vec![Difference { location: "status".to_owned(), old, new, tokens: None }], false);
+    /// Compares responses that have the same status. `now` is in Unix seconds.
+    pub(super) fn compare(&self, contents: &Sides<&Content>, is_repeatable: bool, now: i64) -> Comparison {
+        let mut walk = Walk { rules: self, now, is_repeatable, reported: 0, result: Comparison::default() };
+        walk.value(HEADER, &contents.map(|content| Some(&content.headers)));
+        if self.ignores(TEXT) || self.ignores(JSON) || contents.map(|content| &content.body.bytes).are_equal() {
+            return walk.result;
         }
-        let mut walk = Walk { rules: self, noise, now, is_single: second.is_none(), found: Vec::new() };
-        let contents = [first, second.unwrap_or(first), new].map(content);
-        walk.value(HEADER, contents.each_ref().map(|(headers, _)| Some(headers)));
-        if self.ignores(TEXT) || self.ignores(JSON) {
-            return (walk.found, false);
+        match contents.try_map(|content| content.body.json.as_ref()) {
+            Some(bodies) => walk.body(JSON, &bodies),
+            None => walk.body(TEXT, &contents.map(|content| lines(&content.body.bytes)).map(|body| body)),
         }
-        let (root, bodies) = match contents.each_ref().map(|(_, body)| parse_json(body)) {
-            [Some(first), Some(second), Some(new)] => (JSON, [first, second, new]),
-            _ => (TEXT, contents.each_ref().map(|(_, body)| lines(body))),
-        };
-        walk.value(root, bodies.each_ref().map(Some));
-        let (features, filled) = (|side: usize| walk.features(root, &bodies[side]), feature(root, "filled", ""));
-        let is_noise = bodies[0] != bodies[1] && features(0).intersection(&features(1)).all(|token| *token == filled);
-        (walk.found, is_noise)
+        walk.result
     }
 
     fn ignores(&self, location: &str) -> bool {
@@ -105,288 +89,239 @@ impl Rules {
     }
 }
 
-/// Parses JSON without rounding numbers.
-fn parse_json(body: &[u8]) -> Option<Value> {
-    let quote = |found: &Captures<'_>| match &found[0] {
-        string @ [b'"', ..] => string.to_vec(),
-        number => Value::from(format!("{EXACT}{}", number.escape_ascii())).to_string().into_bytes(),
-    };
-    serde_json::from_slice(&STRING_OR_LONG_NUMBER.replace_all(body, quote)).ok()
-}
-
-fn feature(location: &str, name: &str, text: &str) -> Token {
-    Token::new(&format!("{location} {name}"), None, text)
-}
-
-/// Returns the headers to compare, and the decompressed body.
-fn content(response: &Response<Bytes>) -> (Value, Bytes) {
-    let (headers, body) = (response.headers(), response.body());
-    let decoded = headers.get(header::CONTENT_ENCODING).and_then(|coding| decompress(coding.as_bytes(), body));
-    let mut compared = Map::new();
-    for name in headers.keys().filter(|name| IGNORED_HEADERS.split(' ').all(|ignored| ignored != name.as_str())) {
-        let mut values: Vec<_> =
-            headers.get_all(name).iter().map(|value| String::from_utf8_lossy(value.as_bytes())).collect();
-        values.sort();
-        let value = values.join(", ");
-        let is_cloudfront = name == "x-cache" && value.ends_with("cloudfront");
-        let is_decoded = name == header::CONTENT_ENCODING && decoded.is_some();
-        if !is_cloudfront && !is_decoded {
-            compared.insert(name.to_string(), value.into());
-        }
-    }
-    (compared.into(), decoded.map_or_else(|| body.clone(), Bytes::from))
-}
-
-fn decompress(coding: &[u8], body: &[u8]) -> Option<Vec<u8>> {
-    let decoder: Box<dyn Read + '_> = match coding.to_ascii_lowercase().as_slice() {
-        _ if body.is_empty() => Box::new(body),
-        b"identity" => Box::new(body),
-        b"gzip" => Box::new(flate2::read::MultiGzDecoder::new(body)),
-        b"deflate" => Box::new(flate2::read::ZlibDecoder::new(body)),
-        b"zstd" => Box::new(zstd::Decoder::new(body).ok()?),
-        _ => return None,
-    };
-    let mut decoded = Vec::new();
-    decoder.take(BODY_BYTES_MAX as u64 + 1).read_to_end(&mut decoded).ok()?;
-    (decoded.len() <= BODY_BYTES_MAX).then_some(decoded)
-}
-
-/// Returns the lines of a text, or the digest of binary data.
-fn lines(body: &[u8]) -> Value {
-    std::str::from_utf8(body)
-        .map_or_else(|_| format!("{:?}", Digest::of(body)).into(), |text| text.split('\n').collect())
-}
-
-/// Returns the tokens of two whole values.
-fn whole(location: &str, values: [&str; 2]) -> Vec<Token> {
-    let general = without_indexes(location);
-    values.map(|value| Token::new(&general, None, value)).into()
-}
-
-fn kind(value: Option<&Value>) -> &'static str {
-    match value {
-        None => "absent",
-        Some(Value::Null) => "null",
-        Some(Value::Bool(_)) => "a boolean",
-        Some(Value::Number(_)) => "a number",
-        Some(Value::String(text)) if text.starts_with(EXACT) => "a number",
-        Some(Value::String(_)) => "a string",
-        Some(Value::Array(_)) => "an array",
-        Some(Value::Object(_)) => "an object",
-    }
-}
-
-fn describe(location: &str, value: Option<&Value>) -> String {
-    let is_public =
-        location.strip_prefix("header ").is_some_and(|name| PUBLIC_HEADERS.split(' ').any(|known| known == name));
-    match value {
-        Some(Value::String(text)) if is_public => text.clone(),
-        Some(Value::String(_)) if location == TEXT => "binary data".to_owned(),
-        Some(Value::String(text)) if !text.starts_with(EXACT) => format!("a string of length {}", text.chars().count()),
-        Some(Value::Array(lines)) if location == TEXT => format!("text with a line count of {}", lines.len()),
-        Some(Value::Array(items)) => format!("an array of length {}", items.len()),
-        Some(Value::Bool(value)) => value.to_string(),
-        _ => kind(value).to_owned(),
-    }
+fn feature(location: &str, name: &str, value: impl Hash) -> u64 {
+    BuildHasherDefault::<DefaultHasher>::default().hash_one((location, name, value))
 }
 
 struct Walk<'a> {
     rules: &'a Rules,
-    noise: &'a mut Noise,
     now: i64,
-    /// Whether both old values come from one response, so that only their appearance can reveal noise.
-    is_single: bool,
-    found: Vec<Difference>,
+    /// If false, each side has one response, so only the appearance of a value can reveal noise.
+    is_repeatable: bool,
+    /// The number of differences, including those above the limit.
+    reported: usize,
+    result: Comparison,
 }
 
 impl Walk<'_> {
-    fn value(&mut self, location: &str, values: Values<'_>) {
-        if values[0] == values[1] && values[0] == values[2] {
+    fn body(&mut self, root: &str, bodies: &Sides<&Value>) {
+        self.value(root, &bodies.map(|body| Some(*body)));
+        let filled = feature(root, "filled", "");
+        // The length and the fields of JSON are compared even if none of them is constant.
+        let has_structure = root == JSON && bodies.old.iter().all(|body| body.is_array() || body.is_object());
+        if !has_structure && !is_constant(&bodies.old) {
+            self.result.is_all_noise = bodies.map(|body| self.features(root, body)).stable().all(|one| *one == filled);
+        }
+    }
+
+    fn value(&mut self, location: &str, values: &Values<'_>) {
+        if values.are_equal() {
             return;
         }
-        let general = without_indexes(location);
         let name = location.strip_prefix("header ").unwrap_or(location);
-        if location != HEADER && (self.rules.ignores(name) || self.rules.ignores(&general)) {
+        if location != HEADER && (self.rules.ignores(name) || self.rules.ignores(&without_indexes(location))) {
             return;
         }
-        let [first, second, new] = values.map(kind);
-        match values {
-            [Some(Value::Object(a)), Some(Value::Object(b)), Some(Value::Object(c))] => {
-                self.object(location, [a, b, c])
+        let kinds = values.map(|value| kind(*value));
+        if !kinds.are_equal() {
+            self.record(location, values, kinds.unknown_values());
+            for one in kinds.old.iter().collect::<BTreeSet<_>>() {
+                if let Some(values) = values.filter_map(|value| (kind(*value) == *one).then_some(*value)) {
+                    self.value(location, &values);
+                }
             }
-            [Some(Value::Array(a)), Some(Value::Array(b)), Some(Value::Array(c))] => {
-                self.array(location, [a, b, c].map(|items| items.iter().collect()), values);
-            }
-            _ if first != second => {
-                self.noise.learn(whole(location, [first, second]));
-                self.report(location, values, whole(location, [first, new]));
-            }
-            _ if first != new => self.report(location, values, whole(location, [first, new])),
-            _ => self.scalar(location, values),
+        } else if let Some(objects) = values.try_map(|value| value.and_then(Value::as_object)) {
+            self.object(location, &objects, values);
+        } else if let Some(arrays) = values.try_map(|value| value.and_then(Value::as_array)) {
+            self.array(location, arrays.map(|items| items.iter().collect()), values);
+        } else {
+            self.scalar(location, values);
         }
     }
 
-    fn object(&mut self, location: &str, objects: [&Map<String, Value>; 3]) {
-        let [first, second, new] = objects;
-        // If the keys themselves are random, Sluice's are new too.
-        let only_in = |one: &Map<String, Value>, other: &Map<String, Value>| {
-            one.keys().filter(|key| !other.contains_key(*key)).count()
+    fn object(&mut self, location: &str, objects: &Sides<&Map<String, Value>>, values: &Values<'_>) {
+        let is_random = |key: &str| {
+            let lacks = |side: &[&Map<String, Value>]| side.iter().any(|object| !object.contains_key(key));
+            is_id(key) && (lacks(&objects.old) || (!self.is_repeatable && lacks(&objects.new)))
         };
-        let mut random_keys = only_in(first, second).min(only_in(second, first));
-        let is_random = |key: &str| is_id(key) && !(first.contains_key(key) && second.contains_key(key));
-        let has_random_ids = location != HEADER && first.keys().chain(second.keys()).map(String::as_str).any(is_random);
-        if has_random_ids {
-            let items = objects.map(|object| object.iter().filter(|(key, _)| is_random(key)));
-            let items = items.map(|items| items.map(|(_, item)| item.clone()).collect::<Value>());
-            self.value(&format!("{location}.*"), items.each_ref().map(Some));
+        let keys: BTreeSet<&String> = objects.iter().flat_map(|object| object.keys()).collect();
+        let has_random_keys = location != HEADER && objects.old.iter().any(|old| old.keys().any(|key| is_random(key)));
+        let (random, named): (Vec<_>, Vec<_>) = keys.into_iter().partition(|key| has_random_keys && is_random(key));
+        let before = self.reported;
+        if has_random_keys {
+            let items =
+                objects.map(|object| random.iter().filter_map(|key| object.get(*key)).cloned().collect::<Value>());
+            let location = format!("{location}.*");
+            self.value(&location, &items.map(Some));
+            self.result.noise.extend((self.reported == before).then(|| without_indexes(&location)));
         }
-        for key in objects.iter().flat_map(|object| object.keys()).collect::<BTreeSet<_>>() {
-            let values = objects.map(|object| object.get(key));
-            if has_random_ids && is_random(key) {
-                // Compared above.
-            } else if random_keys > 0 && matches!(values, [None, None, _]) {
-                random_keys -= 1;
-            } else if self.is_single && is_id(key) && first.len() == new.len() && values.contains(&None) {
-                // One random key replaces another.
-            } else if location == HEADER {
-                self.value(&format!("{HEADER} {key}"), values);
-            } else {
-                self.value(&format!("{location}.{key}"), values);
-            }
+        let separator = if location == HEADER { ' ' } else { '.' };
+        for key in named {
+            self.value(&format!("{location}{separator}{key}"), &objects.map(|object| object.get(key)));
+        }
+        // Each varying key may be absent, but not all of them.
+        let is_emptied = objects.new.iter().all(|new| new.is_empty()) && objects.old.iter().all(|old| !old.is_empty());
+        let has_stable_key = || objects.old[0].keys().any(|key| objects.old.iter().all(|old| old.contains_key(key)));
+        if is_emptied && self.reported == before && !has_stable_key() {
+            self.record(location, values, values.unanimous(true));
         }
     }
 
-    fn array(&mut self, location: &str, mut arrays: [Vec<&Value>; 3], values: Values<'_>) {
-        let lengths = arrays.each_ref().map(Vec::len);
-        let [first, second, new] = lengths.map(|length| length.to_string());
-        if first != second {
-            self.noise.learn(whole(location, [&first, &second]));
-            self.compare_features(location, values, Vec::new());
-        } else if first != new {
-            return self.compare_features(location, values, whole(location, [&first, &new]));
-        } else if arrays[0] != arrays[1] {
-            let mut sorted = arrays.clone();
-            sorted.iter_mut().for_each(|items| items.sort_by_cached_key(|item| item.to_string()));
-            if sorted[0] == sorted[1] {
-                // The order is noise.
-                self.elements(location, &[0, 1, 0].map(|side| arrays[side].clone()), lengths[0]);
+    fn array(&mut self, location: &str, mut arrays: Sides<Vec<&Value>>, values: &Values<'_>) {
+        let lengths = arrays.map(Vec::len);
+        let varies = !is_constant(&arrays.old);
+        let general = without_indexes(location);
+        let lacks_feature =
+            |walk: &Self| values.map(|value| walk.features(&general, value.unwrap_or(&Value::Null))).lacks_feature();
+        if !lengths.are_equal() {
+            let deviation = if is_constant(&lengths.old) {
+                lengths.unknown_values()
+            } else {
+                values.unanimous(numbers_differ(&lengths.map(|length| *length as f64)) || lacks_feature(self))
+            };
+            self.record(location, values, deviation);
+            if deviation.is_some() {
+                return;
+            }
+        } else if varies {
+            let sorted = arrays.map(|items| {
+                let mut items = items.clone();
+                items.sort_by_cached_key(|item| item.to_string());
+                items
+            });
+            if is_constant(&sorted.old) {
+                // Only the order varies.
+                self.record(location, values, None);
                 arrays = sorted;
             }
         }
-        // If the old lengths differ, the elements after the first change are no longer aligned.
-        let unchanged = arrays[0].iter().zip(&arrays[1]).take_while(|(a, b)| a == b).count();
-        let shortest = lengths.into_iter().min().unwrap_or_default();
-        self.elements(location, &arrays, if first == second { shortest } else { shortest.min(unchanged + 1) });
-    }
-
-    fn elements(&mut self, location: &str, arrays: &[Vec<&Value>; 3], count: usize) {
-        for index in 0..count {
+        let before = self.reported;
+        for index in 0..lengths.iter().copied().min().unwrap_or_default() {
             let location =
                 if location == TEXT { format!("{TEXT} line {}", index + 1) } else { format!("{location}[{index}]") };
-            self.value(&location, arrays.each_ref().map(|items| Some(items[index])));
+            self.value(&location, &arrays.map(|items| Some(items[index])));
+        }
+        // If items both move and contain noise, every position varies, but their constant parts must occur somewhere.
+        let is_unchecked = varies && is_constant(&lengths.old) && self.reported == before;
+        if is_unchecked && lacks_feature(self) {
+            self.record(location, values, values.unanimous(true));
         }
     }
 
     /// Compares values of one type word by word, so that an ID in a text does not hide the rest of it.
-    fn scalar(&mut self, location: &str, values: Values<'_>) {
-        let texts = values.map(|value| self.normalized(value.unwrap_or(&Value::Null)));
-        let [first, second, new] = texts.each_ref().map(|text| words(text));
-        let pairs = || first.iter().copied().zip(second.iter().copied());
-        let is_generated = |word: &str| word.len() >= 16 || word.contains(|c: char| c.is_ascii_digit());
-        let is_aligned =
-            first.len() == second.len() && pairs().all(|(a, b)| a == b || is_generated(a) || is_generated(b));
-        let general = without_indexes(location);
-        let tokens = |index: usize, pair: [&str; 2]| pair.map(|word| Token::new(&general, Some(index), word));
-        if first != second {
-            let varying = pairs().enumerate().filter(|(_, (a, b))| a != b);
-            self.noise.learn(varying.flat_map(|(index, (a, b))| tokens(index, [a, b])));
-            self.noise.learn(whole(location, [&texts[0], &texts[1]]));
+    fn scalar(&mut self, location: &str, values: &Values<'_>) {
+        let texts = values.map(|value| self.text(value.unwrap_or(&Value::Null)));
+        let clocks = [vec![self.now], noise::moving_times(&texts.old)].concat();
+        let texts = texts.map(|text| noise::mask_times(text, &clocks));
+        if !self.is_repeatable {
+            return self.single_scalar(location, values, &texts);
         }
-        let count = |words: &[&str]| feature(&general, "words", &words.len().to_string());
-        if !is_aligned {
-            self.noise.learn([count(&first), count(&second)]);
-            return self.compare_features(location, values, Vec::new());
-        }
-        if new.len() != first.len() && first != second {
-            return self.compare_features(location, values, vec![count(&first), count(&new)]);
-        }
-        if new.len() != first.len() {
-            return self.report(location, values, whole(location, [&texts[0], &texts[2]]));
-        }
-        let differs = |a: &str, b: &str, new: &str| match a == b {
-            true => a != new && !(self.is_single && is_id(a) && is_id(new)),
-            false => {
-                !new.starts_with(fixed_prefix(a, b)) || (is_id(a) && is_id(b) && 2 * new.len() < a.len().min(b.len()))
-            }
+        let words = texts.map(|text| words(text));
+        let counts = words.map(|words| words.len() as f64);
+        let lacks_feature = || texts.map(|text| text_features(location, text)).lacks_feature();
+        let deviation = if is_constant(&texts.old) {
+            texts.unknown_values()
+        } else if counts.are_equal() {
+            let deviations = (0..words.old[0].len()).filter_map(|index| {
+                let column = words.map(|words| words[index]);
+                if is_constant(&column.old) {
+                    column.unknown_values()
+                } else {
+                    column.unanimous(noise::generated_words_differ(&column))
+                }
+            });
+            deviations.max_by_key(|deviation| deviation.count)
+        } else {
+            texts.unanimous(texts.is_stuck() || numbers_differ(&counts) || lacks_feature())
         };
-        let differing = pairs().zip(&new).enumerate().filter(|(_, ((a, b), new))| differs(a, b, new));
-        let differing: Vec<_> = differing.flat_map(|(index, ((old, _), new))| tokens(index, [old, *new])).collect();
-        self.report(location, values, differing);
+        self.record(location, values, deviation);
     }
 
-    /// Compares values that cannot be aligned: Sluice's must have what both old ones have. `differing` is what is known to differ.
-    fn compare_features(&mut self, location: &str, values: Values<'_>, mut differing: Vec<Token>) {
-        let general = without_indexes(location);
-        let [first, second, new] = values.map(|value| self.features(&general, value.unwrap_or(&Value::Null)));
-        self.noise.learn(first.symmetric_difference(&second).copied());
-        differing.extend(first.intersection(&second).filter(|token| !new.contains(token)));
-        self.report(location, values, differing);
+    /// Compares the values of a request that cannot be repeated. A possible counter, token or expiry remains doubtful.
+    fn single_scalar(&mut self, location: &str, values: &Values<'_>, texts: &Sides<String>) {
+        let all_words = |texts: &Sides<String>, accepts: fn(&str, &str) -> bool| {
+            let old = words(&texts.old[0]);
+            let new = words(&texts.new[0]);
+            old.len() == new.len() && old.iter().zip(&new).all(|(old, new)| old == new || accepts(old, new))
+        };
+        let Some(deviation) = texts.unanimous(!all_words(texts, noise::are_similar_ids)) else {
+            return self.record(location, values, None);
+        };
+        let clocks: Vec<_> = noise::times(&texts.old[0]).take(noise::CLOCKS_MAX).collect();
+        let texts = texts.map(|text| noise::mask_times(text, &clocks));
+        let is_doubtful =
+            all_words(&texts, |old, new| noise::are_similar_ids(old, new) || noise::may_be_generated(old, new));
+        self.report(location, values, deviation, !is_doubtful);
     }
 
-    /// Returns the properties of a value that do not depend on its length: that it is not empty, its fields and their types, what all
-    /// its items share, and its words, prefixes and suffixes.
-    fn features(&self, location: &str, value: &Value) -> BTreeSet<Token> {
+    /// Returns the properties of a value that do not depend on its length or order: that it is not empty, its fields and their types,
+    /// those of any item and of all items, and its words.
+    fn features(&self, location: &str, value: &Value) -> BTreeSet<u64> {
         let child = |location: String, value: &Value| {
+            if self.rules.ignored.iter().any(|ignored| without_indexes(ignored) == location) {
+                return BTreeSet::new();
+            }
             let mut features = self.features(&location, value);
             features.insert(feature(&location, "type", kind(Some(value))));
-            if self.rules.ignores(&location) { BTreeSet::new() } else { features }
+            features
         };
-        let mut features: BTreeSet<_> = match value {
+        match value {
             Value::Object(fields) => {
                 let path = |key: &str| format!("{location}.{}", if is_id(key) { "*" } else { key });
                 fields.iter().flat_map(|(key, value)| child(path(key), value)).collect()
             }
             Value::Array(items) if location != TEXT => {
-                let items = items.iter().map(|item| child(format!("{location}[*]"), item));
-                items.reduce(|shared, item| &shared & &item).unwrap_or_default()
+                let items: Vec<_> = items.iter().map(|item| child(format!("{location}[*]"), item)).collect();
+                let shared =
+                    items.first().into_iter().flatten().filter(|one| items.iter().all(|item| item.contains(*one)));
+                shared.map(|one| feature(location, "shared", one)).chain(items.iter().flatten().copied()).collect()
             }
             Value::String(_) if location == TEXT => BTreeSet::new(),
             _ => {
                 let lines = value.as_array().map_or(std::slice::from_ref(value), Vec::as_slice);
-                let text = lines.iter().map(|line| self.normalized(line)).collect::<Vec<_>>().join("\n");
-                let words = words(text.trim());
-                let affixes = (1..=words.len().min(AFFIX_WORDS_MAX)).flat_map(|count| {
-                    let ends = [("prefix", &words[..count]), ("suffix", &words[words.len() - count..])];
-                    ends.map(|(name, words)| feature(location, name, &words.concat()))
-                });
-                let contained = words.iter().filter(|word| word.contains(char::is_alphanumeric));
-                contained.map(|word| feature(location, "word", word)).chain(affixes).collect()
+                let text = lines.iter().map(|line| self.text(line)).collect::<Vec<_>>().join("\n");
+                text_features(location, &noise::mask_times(&text, &[self.now]))
             }
-        };
-        if !features.is_empty() || (location != TEXT && value.get(0).is_some()) {
-            features.insert(feature(location, "filled", ""));
         }
-        features
     }
 
-    fn normalized(&self, value: &Value) -> String {
+    /// Returns a scalar as text, with placeholders for the gateways' own addresses.
+    fn text(&self, value: &Value) -> String {
         let text = value.as_str().map_or_else(|| value.to_string(), |text| text.trim_start_matches(EXACT).to_owned());
-        let text = self.rules.aliases.iter().fold(text, |text, (alias, placeholder)| text.replace(alias, placeholder));
-        mask_current_times(&text, self.now)
+        self.rules.aliases.iter().fold(text, |text, (alias, placeholder)| text.replace(alias, placeholder))
     }
 
-    /// Records a difference, unless `differing` is empty or noise.
-    fn report(&mut self, location: &str, [old, _, new]: Values<'_>, differing: Vec<Token>) {
-        let tokens = (differing.len() <= TOKENS_MAX).then_some(differing);
-        let (old, new) = (describe(location, old), describe(location, new));
-        let difference = Difference { location: location.to_owned(), old, new, tokens };
-        if difference.is_noise(self.noise) {
-            return;
-        }
-        match self.found.get_mut(DIFFERENCES_MAX - 1) {
-            // The response must still count as different if noise later explains all the recorded differences.
-            Some(last) => last.tokens = None,
-            None => self.found.push(difference),
+    /// Records unequal values as a difference, or as noise if there is no deviation.
+    fn record(&mut self, location: &str, values: &Values<'_>, deviation: Option<Deviation>) {
+        if let Some(deviation) = deviation {
+            self.report(location, values, deviation, !self.is_repeatable || deviation.is_significant());
+        } else {
+            self.result.noise.insert(without_indexes(location));
         }
     }
+
+    fn report(&mut self, location: &str, values: &Values<'_>, deviation: Deviation, is_confirmed: bool) {
+        self.reported += 1;
+        let old = describe(location, values.old[0]);
+        let new = describe(location, values.new[deviation.example]);
+        let difference = Difference { location: location.to_owned(), old, new };
+        if is_confirmed {
+            self.result.confirmed.push(difference);
+            self.result.confirmed.truncate(DIFFERENCES_MAX);
+        } else {
+            self.result.doubtful.push((difference, deviation));
+            self.result.doubtful.truncate(DIFFERENCES_MAX);
+        }
+    }
+}
+
+/// Returns the words, prefixes and suffixes of a text, and that it is not empty.
+fn text_features(location: &str, text: &str) -> BTreeSet<u64> {
+    let words = words(text.trim());
+    let affixes = (1..=words.len().min(AFFIX_WORDS_MAX)).flat_map(|count| {
+        [feature(location, "prefix", &words[..count]), feature(location, "suffix", &words[words.len() - count..])]
+    });
+    let contained = words.iter().filter(|word| word.contains(char::is_alphanumeric));
+    let filled = words.first().map(|_| feature(location, "filled", ""));
+    contained.map(|word| feature(location, "word", word)).chain(affixes).chain(filled).collect()
 }

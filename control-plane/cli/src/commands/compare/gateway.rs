@@ -1,6 +1,13 @@
 //! Sends requests to one gateway. The address is fixed: no request, redirect or proxy variable changes it.
 
-use std::{path::Path, sync::Arc, time::Duration};
+use std::{
+    path::Path,
+    sync::{
+        Arc,
+        atomic::{AtomicBool, Ordering},
+    },
+    time::Duration,
+};
 
 use bytes::Bytes;
 use http::{HeaderMap, HeaderName, HeaderValue, Request, Response, Uri, header, uri::Authority};
@@ -9,7 +16,9 @@ use hyper_util::rt::TokioIo;
 use reqsign_aws_v4::{Credential, DefaultCredentialProvider, PercentEncodingMode, RequestSigner};
 use reqsign_core::Signer;
 use ring::digest::{SHA256, digest};
-use rustls::{ClientConfig, RootCertStore, pki_types::ServerName};
+use rustls::{
+    ClientConfig, RootCertStore, SignatureScheme, client::ResolvesClientCert, pki_types::ServerName, sign::CertifiedKey,
+};
 use tokio::{
     io::{AsyncRead, AsyncWrite},
     net::TcpStream,
@@ -17,7 +26,10 @@ use tokio::{
 };
 use tokio_rustls::TlsConnector;
 
-use super::{redact::Redactor, sample::Sample};
+use super::{
+    call::{Call, without_presigning},
+    redact::Redactor,
+};
 use crate::{
     commands::migrate::aws::{CredentialProcess, tls_config as aws_tls_config},
     error::CliError,
@@ -118,24 +130,42 @@ impl Gateway {
         self.signer.is_some()
     }
 
-    /// Sends a request once, on a connection of its own. Errors contain nothing from the request.
-    pub(super) async fn send(
-        &self,
-        sample: &Sample,
-        headers: &HeaderMap,
-        signs: bool,
-    ) -> Result<Response<Bytes>, String> {
-        let request = self.request(sample, headers, signs).await?;
-        let socket = TcpStream::connect(self.address()).await.map_err(|error| format!("cannot connect: {error}"))?;
-        let Some(tls) = &self.tls else { return exchange(socket, request).await };
-        let name = ServerName::try_from(self.authority.host().trim_matches(['[', ']']).to_owned());
-        let socket =
-            TlsConnector::from(Arc::clone(tls)).connect(name.map_err(|error| error.to_string())?, socket).await;
-        exchange(socket.map_err(|error| format!("TLS handshake failed: {error}"))?, request).await
+    /// Sends a request once, on a connection of its own.
+    pub(super) async fn send(&self, call: &Call, limit: Duration) -> Result<Response<Bytes>, SendError> {
+        let mut is_connected = false;
+        let certificate_request = Arc::new(CertificateRequest::default());
+        let response = async {
+            let request = self.request(call).await?;
+            let socket =
+                TcpStream::connect(self.address()).await.map_err(|error| format!("cannot connect: {error}"))?;
+            let Some(tls) = &self.tls else {
+                is_connected = true;
+                return exchange(socket, request).await;
+            };
+            let mut tls = ClientConfig::clone(tls);
+            tls.client_auth_cert_resolver = certificate_request.clone();
+            let name = ServerName::try_from(self.authority.host().trim_matches(['[', ']']).to_owned());
+            let socket =
+                TlsConnector::from(Arc::new(tls)).connect(name.map_err(|error| error.to_string())?, socket).await;
+            let socket = socket.map_err(|error| format!("TLS handshake failed: {error}"))?;
+            is_connected = true;
+            exchange(socket, request).await
+        };
+        let response = timeout(limit, response).await.unwrap_or_else(|_| Err("the request timed out".to_owned()));
+        response.map_err(|reason| {
+            if certificate_request.0.load(Ordering::Relaxed) {
+                SendError::Failed(format!("a client certificate was requested; {reason}"))
+            } else if is_connected {
+                SendError::Failed(reason)
+            } else {
+                SendError::Unreachable(reason)
+            }
+        })
     }
 
-    async fn request(&self, sample: &Sample, headers: &HeaderMap, signs: bool) -> Result<Request<Full<Bytes>>, String> {
-        let signer = self.signer.as_ref().filter(|_| signs);
+    async fn request(&self, call: &Call) -> Result<Request<Full<Bytes>>, String> {
+        let Call { sample, headers, .. } = call;
+        let signer = self.signer.as_ref().filter(|_| call.is_signed);
         let target = if signer.is_some() { without_presigning(&sample.target) } else { sample.target.clone() };
         let uri = Uri::builder().scheme("http").authority(self.authority.clone());
         let uri = uri.path_and_query(format!("{}{target}", self.base_path)).build().map_err(|_| "invalid URL")?;
@@ -160,11 +190,26 @@ impl Gateway {
     }
 }
 
-/// Removes the parameters of a presigned URL, which are valid for one host only.
-fn without_presigning(target: &str) -> String {
-    let Some((path, query)) = target.split_once('?') else { return target.to_owned() };
-    let pairs: Vec<_> = query.split('&').filter(|pair| !pair.starts_with("X-Amz-")).collect();
-    if pairs.is_empty() { path.to_owned() } else { format!("{path}?{}", pairs.join("&")) }
+/// The reason why a request got no complete response. The texts contain nothing from the request.
+pub(super) enum SendError {
+    /// The request did not reach the gateway.
+    Unreachable(String),
+    Failed(String),
+}
+
+/// Presents no client certificate, and records whether the server requested one.
+#[derive(Debug, Default)]
+struct CertificateRequest(AtomicBool);
+
+impl ResolvesClientCert for CertificateRequest {
+    fn resolve(&self, _: &[&[u8]], _: &[SignatureScheme]) -> Option<Arc<CertifiedKey>> {
+        self.0.store(true, Ordering::Relaxed);
+        None
+    }
+
+    fn has_certs(&self) -> bool {
+        false
+    }
 }
 
 async fn exchange(

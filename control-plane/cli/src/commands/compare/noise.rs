@@ -1,10 +1,6 @@
-//! Recognizes the parts of a response that change from one request to the next.
+//! Decides whether Sluice's value is plausible where the old gateway's changes from one response to the next.
 
-use std::{
-    collections::{HashMap, HashSet},
-    hash::{BuildHasher as _, BuildHasherDefault, DefaultHasher},
-    sync::LazyLock,
-};
+use std::{collections::BTreeSet, sync::LazyLock};
 
 use regex::{Captures, Regex};
 use time::{
@@ -12,10 +8,16 @@ use time::{
     format_description::well_known::{Rfc2822, Rfc3339},
 };
 
+use super::evidence::{Sides, is_constant};
+
 /// A time counts as the current time within this many seconds, which is the clock skew that AWS tolerates.
 const SKEW_SECONDS_MAX: i64 = 300;
-/// The limit on the values that one route remembers.
-const VALUES_MAX: usize = 500_000;
+/// The limit on the other times that are masked in one text.
+pub(super) const CLOCKS_MAX: usize = 16;
+/// The factor by which a varying number may differ. Each gateway can have a counter of its own.
+const FACTOR_MAX: f64 = 4.0;
+/// The distance that a counter may advance between two requests that cannot be repeated.
+const COUNTER_STEP_MAX: f64 = 10.0;
 
 static TIME: LazyLock<Regex> = LazyLock::new(|| {
     let iso =
@@ -25,23 +27,42 @@ static TIME: LazyLock<Regex> = LazyLock::new(|| {
     Regex::new(&[iso, http, epoch].join("|")).expect("the pattern is valid")
 });
 
-/// Replaces each current time in `text` with the name of its format, so that the gateways' clocks need not agree.
-pub(super) fn mask_current_times(text: &str, now: i64) -> String {
+/// Returns the name of a time's format, and its Unix seconds.
+fn parse_time(found: &Captures<'_>) -> Option<(String, i64)> {
+    let part = |name: &str| found.name(name).map(|part| part.as_str());
+    if let Some(date) = part("date") {
+        let time = format!("{date}T{}{}", &found["time"], part("zone").unwrap_or("Z"));
+        Some(("iso".to_owned(), OffsetDateTime::parse(&time, &Rfc3339).ok()?.unix_timestamp()))
+    } else if let Some(day) = part("day") {
+        let time = format!("{} {}", day.replace('/', " "), &found["clock"]);
+        Some(("http".to_owned(), OffsetDateTime::parse(&time, &Rfc2822).ok()?.unix_timestamp()))
+    } else {
+        Some((format!("epoch{}", found["fraction"].len()), found["epoch"].parse().ok()?))
+    }
+}
+
+/// Returns the times in a text, in Unix seconds.
+pub(super) fn times(text: &str) -> impl Iterator<Item = i64> {
+    TIME.captures_iter(text).filter_map(|found| Some(parse_time(&found)?.1))
+}
+
+/// Replaces each time that is near one of `clocks` with the name of its format, so that the gateways' clocks need not agree.
+pub(super) fn mask_times(text: &str, clocks: &[i64]) -> String {
     let mask = |found: &Captures<'_>| {
-        let part = |name: &str| found.name(name).map(|part| part.as_str());
-        let (format, seconds) = if let Some(date) = part("date") {
-            let time = format!("{date}T{}{}", &found["time"], part("zone").unwrap_or("Z"));
-            ("iso".to_owned(), OffsetDateTime::parse(&time, &Rfc3339).ok().map(OffsetDateTime::unix_timestamp))
-        } else if let Some(day) = part("day") {
-            let time = format!("{} {}", day.replace('/', " "), &found["clock"]);
-            ("http".to_owned(), OffsetDateTime::parse(&time, &Rfc2822).ok().map(OffsetDateTime::unix_timestamp))
-        } else {
-            (format!("epoch{}", found["fraction"].len()), found["epoch"].parse::<i64>().ok())
-        };
-        let is_current = seconds.is_some_and(|seconds| (seconds - now).abs() <= SKEW_SECONDS_MAX);
-        if is_current { format!("now-{format}") } else { found[0].to_owned() }
+        let masked = parse_time(found).and_then(|(format, seconds)| {
+            let clock = clocks.iter().position(|clock| (seconds - clock).abs() <= SKEW_SECONDS_MAX)?;
+            Some(format!("time{clock}-{format}"))
+        });
+        masked.unwrap_or_else(|| found[0].to_owned())
     };
     TIME.replace_all(text, mask).into_owned()
+}
+
+/// Returns the times that advance with the clock in the old gateway's texts, such as an expiry.
+pub(super) fn moving_times(old: &[String]) -> Vec<i64> {
+    let [first, .., last] = old else { return Vec::new() };
+    let moving = times(first).zip(times(last)).filter(|(a, b)| (1..=SKEW_SECONDS_MAX).contains(&(b - a)));
+    moving.map(|(time, _)| time).take(CLOCKS_MAX).collect()
 }
 
 /// Splits text into words and single separators. An ID, a time of day or a Base64 value is one word.
@@ -59,64 +80,74 @@ pub(super) fn is_id(word: &str) -> bool {
     word.len() >= 16 && word.contains(|c: char| c.is_ascii_digit())
 }
 
-/// Returns the constant start of two generated words, such as `order-` or `/v1/orders/`.
-pub(super) fn fixed_prefix<'a>(first: &'a str, second: &str) -> &'a str {
-    let prefixes = first.rmatch_indices(['/', '-', '_']).map(|(index, _)| &first[..=index]);
-    // Digits may be the start of a time, and a few characters can be equal by chance.
-    let is_constant =
-        |prefix: &str| prefix.len() >= 4 && (prefix.ends_with('/') || !prefix.contains(|c: char| c.is_ascii_digit()));
-    prefixes.take(16).find(|prefix| second.starts_with(prefix) && is_constant(prefix)).unwrap_or_default()
-}
-
-/// A value at a location, or one word of it, reduced to what the comparison needs.
-#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
-pub(super) struct Token {
-    /// The hash of the location and the word's index.
-    slot: u64,
-    hash: u64,
-    /// The bits of an `f64`.
-    number: Option<u64>,
-}
-
-impl Token {
-    pub(super) fn new(location: &str, word: Option<usize>, text: &str) -> Self {
-        let hasher = BuildHasherDefault::<DefaultHasher>::default();
-        let number = text.trim_end_matches(char::is_alphabetic).parse().ok().map(f64::to_bits);
-        let slot = hasher.hash_one((location, word));
-        Self { slot, hash: hasher.hash_one((slot, text)), number }
+/// Returns whether Sluice's numbers have another magnitude than the old gateway's varying ones, or stand still outside their range.
+pub(super) fn numbers_differ(numbers: &Sides<f64>) -> bool {
+    let low = numbers.old.iter().copied().fold(f64::INFINITY, f64::min);
+    let high = numbers.old.iter().copied().fold(f64::NEG_INFINITY, f64::max);
+    if low == high || is_constant(&numbers.new) {
+        return !numbers.new.iter().any(|number| (low..=high).contains(number));
     }
+    let spread = high - low;
+    let is_near = |number: &f64| (low - spread..=high + spread).contains(number);
+    let is_similar =
+        |number: &f64| [low, high].iter().any(|end| (1.0 / FACTOR_MAX..=FACTOR_MAX).contains(&(number / end)));
+    !numbers.new.iter().any(|number| is_near(number) || is_similar(number))
 }
 
-/// The values between which the old gateway alternated on one route.
-///
-/// Two old responses can agree by chance, for example on a duration or on one of three server names. Other requests reveal that. Only
-/// values that the old gateway itself produced are excused, because one route such as `/{proxy+}` can serve unrelated responses.
-#[derive(Default)]
-pub(super) struct Noise {
-    hashes: HashSet<u64>,
-    /// The lowest and highest number, by slot.
-    ranges: HashMap<u64, (f64, f64)>,
+/// Splits a word such as `12ms` into its number and the text around it.
+fn quantity(word: &str) -> Option<(f64, [&str; 2])> {
+    let is_text = |c: char| !c.is_ascii_digit();
+    let rest = if word.starts_with('-') { word } else { word.trim_start_matches(is_text) };
+    let digits = rest.trim_end_matches(is_text);
+    let number = digits.parse::<f64>().ok().filter(|number| number.is_finite())?;
+    Some((number, [&word[..word.len() - rest.len()], &rest[digits.len()..]]))
 }
 
-impl Noise {
-    pub(super) fn learn(&mut self, tokens: impl IntoIterator<Item = Token>) {
-        for Token { slot, hash, number } in tokens {
-            if self.hashes.len() >= VALUES_MAX {
-                return;
-            }
-            self.hashes.insert(hash);
-            if let Some(number) = number.map(f64::from_bits) {
-                let (low, high) = self.ranges.entry(slot).or_insert((number, number));
-                (*low, *high) = (low.min(number), high.max(number));
-            }
+/// Returns the parts of a generated word that can be constant: its directories, names and classes of characters.
+fn form(word: &str) -> BTreeSet<&str> {
+    let directories = word.split_inclusive('/').filter(|piece| piece.ends_with('/'));
+    let names = word.split(|c: char| !c.is_alphanumeric());
+    let names = names.filter(|name| !name.is_empty() && name.chars().all(char::is_alphabetic));
+    let classes = [
+        word.contains(char::is_numeric).then_some("[0-9]"),
+        word.contains(char::is_lowercase).then_some("[a-z]"),
+        word.contains(char::is_uppercase).then_some("[A-Z]"),
+    ];
+    directories.chain(names).chain(classes.into_iter().flatten()).collect()
+}
+
+/// Returns whether Sluice's words have another form than the old gateway's varying ones.
+pub(super) fn generated_words_differ(words: &Sides<&str>) -> bool {
+    if let Some(times) = words.try_map(|word| times(word).next()) {
+        let is_near = |time: &i64| (time - times.old[0]).abs() <= SKEW_SECONDS_MAX;
+        if times.old.iter().all(is_near) && !times.new.iter().any(is_near) {
+            return true;
         }
     }
-
-    /// Returns whether the old gateway also varied between all of these values.
-    pub(super) fn explains(&self, tokens: &[Token]) -> bool {
-        tokens.iter().all(|Token { slot, hash, number }| {
-            let range = self.ranges.get(slot).zip(number.map(f64::from_bits));
-            self.hashes.contains(hash) || range.is_some_and(|((low, high), number)| (*low..=*high).contains(&number))
-        })
+    if let Some(quantities) = words.try_map(|word| quantity(word))
+        && quantities.map(|(_, unit)| unit).are_equal()
+    {
+        return numbers_differ(&quantities.map(|(number, _)| *number));
     }
+    // A short word can be a placeholder such as `undefined`, which only a second response reveals.
+    let is_placeholder = !is_id(words.new[0]) && words.is_stuck();
+    let lengths = words.map(|word| word.len() as f64);
+    is_placeholder || numbers_differ(&lengths) || words.map(|word| form(word)).lacks_feature()
+}
+
+/// Returns whether two words look like IDs for the same kind of object.
+pub(super) fn are_similar_ids(old: &str, new: &str) -> bool {
+    let extensions = [old, new].map(|word| word.rsplit_once('.').map(|(_, end)| end).filter(|end| end.len() <= 5));
+    let extensions = extensions.map(|end| end.filter(|end| end.starts_with(char::is_alphabetic)));
+    is_id(old) && is_id(new) && extensions[0] == extensions[1]
+}
+
+/// Returns whether two words could be consecutive values of a counter or of a random generator.
+pub(super) fn may_be_generated(old: &str, new: &str) -> bool {
+    if let (Some((old, old_unit)), Some((new, new_unit))) = (quantity(old), quantity(new))
+        && old_unit == new_unit
+    {
+        return (old - new).abs() <= COUNTER_STEP_MAX;
+    }
+    old.len() >= 8 && old.len() == new.len()
 }

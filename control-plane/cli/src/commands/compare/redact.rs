@@ -28,6 +28,17 @@ impl Redactor {
         self.secrets.sort_by_key(|secret| std::cmp::Reverse(secret.len()));
     }
 
+    /// Returns a redactor that also masks the values in a request's query.
+    pub(super) fn with_query(&self, target: &str) -> Self {
+        let mut redactor = self.clone();
+        let query = target.split_once('?').map_or("", |(_, query)| query);
+        let values = query.split('&').map(|pair| pair.split_once('=').map_or(pair, |(_, value)| value));
+        // A plain word, as in `?sort=created`, is often also the name of a field.
+        let is_word = |value: &str| value.len() < 16 && value.bytes().all(|byte| byte.is_ascii_lowercase());
+        values.filter(|value| !is_word(value)).for_each(|value| redactor.add(value));
+        redactor
+    }
+
     pub(super) fn text(&self, text: &str) -> String {
         let text = self.secrets.iter().fold(text.to_owned(), |text, secret| text.replace(secret, MASK));
         let mask = |word: &Captures<'_>| {

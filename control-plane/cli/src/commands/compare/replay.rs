@@ -1,30 +1,37 @@
 //! Sends the samples of a route to both gateways, one request at a time, and records the results.
 
-use std::time::Duration;
+use std::{
+    collections::{BTreeSet, HashSet},
+    time::Duration,
+};
 
 use bytes::Bytes;
-use http::{HeaderMap, Response};
+use http::{HeaderMap, HeaderValue, Response};
 use time::OffsetDateTime;
-use tokio::time::{Interval, timeout};
+use tokio::time::{Interval, sleep};
 
 use super::{
-    difference::{Difference, Rules, without_indexes},
-    gateway::Gateway,
-    noise::Noise,
+    call::Call,
+    difference::{Difference, Rules},
+    gateway::{Gateway, SendError},
+    pool::{Sample, Shape},
     redact::Redactor,
-    report::Finding,
-    sample::{RouteTraffic, Sample},
+    report::{Finding, Protection, RouteReport},
+    sample::RouteTraffic,
+    trial::{REPEATED, Side, Trial, Verdict},
 };
 
 /// After this many consecutive requests without a response, the rest of a route's samples are not sent.
 const FAILURES_MAX: usize = 3;
-/// The limit on a route's differences that wait for its noise to be known.
-const PENDING_MAX: usize = 50_000;
+/// The time for the old gateway's rate limit to recover, in case the comparison itself exceeded it.
+const BACKOFF: Duration = Duration::from_secs(1);
 
 pub(super) struct Replay {
     pub(super) old: Gateway,
     pub(super) new: Gateway,
     pub(super) headers: HeaderMap,
+    /// The origin of requests without credentials, unless they have one.
+    pub(super) origin: HeaderValue,
     pub(super) rules: Rules,
     pub(super) redactor: Redactor,
     pub(super) pace: Option<Interval>,
@@ -33,117 +40,195 @@ pub(super) struct Replay {
     pub(super) shares_domain: bool,
 }
 
-/// The old gateway's first response, Sluice's, and the old gateway's second, which only GET and HEAD have.
-type Responses = (Response<Bytes>, Response<Bytes>, Option<Response<Bytes>>);
-
-/// The differences in the response to one sample.
-struct Outcome<'a> {
-    sample: &'a Sample,
-    request_id: Option<String>,
-    differences: Vec<Difference>,
-    /// Why the absence of differences would not be evidence.
-    doubt: Option<String>,
+/// The state of one route's comparison.
+struct RouteRun<'a> {
+    report: &'a mut RouteReport,
+    /// The groups of the confirmed differences.
+    reported: BTreeSet<String>,
+    /// The shapes that were sent without any credentials.
+    probed: HashSet<Shape>,
+    /// The single credentials that an accepted request was sent without.
+    removed: HashSet<Option<String>>,
+    /// The number of consecutive requests without a response.
+    unresponsive: usize,
+    /// Sluice's failures that did not repeat for their own request.
+    sporadic: Vec<(String, Finding)>,
+    old_failed: bool,
 }
 
 impl Replay {
-    /// Calls `progress` after each sample.
-    pub(super) async fn route(&mut self, traffic: &mut RouteTraffic, progress: &mut impl FnMut()) {
-        let RouteTraffic { report, needs_signature, samples } = traffic;
-        let mut samples: Vec<_> = samples.values().collect();
-        samples.sort_by_key(|sample| sample.source);
-        let (mut noise, mut outcomes, mut failures, mut pending) = (Noise::default(), Vec::new(), 0, 0);
-        for sample in samples {
-            if *needs_signature && !(self.old.can_sign() && self.new.can_sign()) {
-                report.skip("no AWS credentials to sign with");
-            } else if failures >= FAILURES_MAX {
-                report.skip("earlier requests got no response");
+    /// Compares up to `size` requests, and calls `progress` after each.
+    pub(super) async fn route(&mut self, traffic: &mut RouteTraffic, size: usize, progress: &mut impl FnMut()) {
+        let RouteTraffic { report, needs_signature, pool } = traffic;
+        let mut run = RouteRun {
+            report,
+            reported: BTreeSet::new(),
+            probed: HashSet::new(),
+            removed: HashSet::new(),
+            unresponsive: 0,
+            sporadic: Vec::new(),
+            old_failed: false,
+        };
+        let selected = pool.select(size);
+        let mut compared = Vec::new();
+        for &candidate in &selected {
+            let call = Call {
+                sample: candidate.sample.clone(),
+                headers: self.headers.clone(),
+                is_signed: *needs_signature,
+                without: None,
+            };
+            if run.unresponsive >= FAILURES_MAX {
+                run.report.skip("earlier requests got no response");
+            } else if call.is_signed && !(self.old.can_sign() && self.new.can_sign()) {
+                run.report.skip("no AWS credentials to sign with");
+                self.probe(&call, candidate.shape, None, &mut run).await;
             } else {
-                let responses = self.exchange(sample, *needs_signature).await;
-                failures = if responses.is_err() { failures + 1 } else { 0 };
-                match responses.and_then(|responses| self.evaluate(sample, &responses, &mut noise)) {
-                    Ok(mut outcome) => {
-                        if pending > PENDING_MAX {
-                            outcome.differences.truncate(1);
-                        }
-                        pending += outcome.differences.len();
-                        outcomes.push(outcome);
-                    }
-                    Err(reason) => *report.inconclusive.entry(reason).or_default() += 1,
+                let verdict = self.compare(&call, &mut run).await;
+                if count(&call.sample, &verdict, run.report) {
+                    compared.push(candidate);
+                }
+                if !verdict.is_unresponsive {
+                    self.probe(&call, candidate.shape, Some(&verdict), &mut run).await;
                 }
             }
             progress();
         }
-        for Outcome { sample, request_id, mut differences, doubt } in outcomes {
-            differences.retain(|difference| !difference.is_noise(&noise));
-            if differences.is_empty() {
-                *doubt.map_or(&mut report.equal, |reason| report.inconclusive.entry(reason).or_default()) += 1;
-                continue;
-            }
-            report.different += 1;
-            let mut redactor = self.redactor.clone();
-            let request = Some(format!("{} {}", sample.method, redactor.path(&sample.target)));
-            let query = sample.target.split_once('?').map_or("", |(_, query)| query);
-            let values = query.split('&').map(|pair| pair.split_once('=').map_or(pair, |(_, value)| value));
-            // A plain word, as in `?sort=created`, is often also the name of a field.
-            let is_word = |value: &str| value.len() < 16 && value.bytes().all(|byte| byte.is_ascii_lowercase());
-            values.filter(|value| !is_word(value)).for_each(|value| redactor.add(value));
-            for Difference { location, old, new, .. } in differences {
-                let [location, old, new] = [location, old, new].map(|text| redactor.text(&text));
-                let group = if location == "status" { format!("{old} {new}") } else { without_indexes(&location) };
-                let finding = Finding::new(location, old, new, sample.source);
-                report.add(group, Finding { request: request.clone(), request_id: request_id.clone(), ..finding });
+        if run.sporadic.len() >= REPEATED && !run.old_failed {
+            run.sporadic.into_iter().for_each(|(group, finding)| run.report.add(group, finding));
+        }
+        report.covered = pool.coverage(&selected, &compared);
+        report.covered_exactly = compared.iter().map(|candidate| candidate.count).sum();
+        let unrepresented = pool.requests - pool.coverage(&selected, &selected);
+        report.skip_many("too few samples of the path's shape; raise --samples", unrepresented);
+    }
+
+    /// Compares the responses to a request without its credentials. `verdict` is the result with them.
+    async fn probe(&mut self, call: &Call, shape: Shape, verdict: Option<&Verdict>, run: &mut RouteRun<'_>) {
+        let status = verdict.and_then(|verdict| verdict.status);
+        // A request that has no credentials is its own probe, but CORS headers need an origin: once for the route, and for rejections.
+        let needs_origin = call.sample.is_safe() && (run.probed.is_empty() || matches!(status, Some(401 | 403)));
+        if !call.has_credentials() && !needs_origin {
+            let conclusive = verdict.map(protection).filter(|result| *result != Protection::NotCompared);
+            run.report.protection = run.report.protection.max(conclusive);
+            return;
+        }
+        if !call.sample.is_safe() {
+            run.report.protection = run.report.protection.max(Some(Protection::NotCompared));
+            return run.report.skip("without credentials, because only GET and HEAD are sent again");
+        }
+        let mut probes = Vec::from_iter(run.probed.insert(shape).then(|| call.anonymous(&self.origin)));
+        if matches!(status, Some(..400)) {
+            probes.extend(call.partial(&self.origin).into_iter().filter(|one| run.removed.insert(one.without.clone())));
+        }
+        for probe in probes {
+            let verdict = self.compare(&probe, run).await;
+            run.report.protection = run.report.protection.max(Some(protection(&verdict)));
+            if let Some(reason) = verdict.doubt.filter(|_| verdict.differences.is_empty()) {
+                *run.report.inconclusive.entry(format!("without credentials: {reason}")).or_default() += 1;
             }
         }
     }
 
-    /// Calls Sluice between the two old calls, so that a clock or counter that is equal in both of those is also equal in Sluice's.
-    async fn exchange(&mut self, sample: &Sample, signs: bool) -> Result<Responses, String> {
-        let Self { old, new, headers, pace, timeout: limit, .. } = self;
-        let mut send = async |gateway: &Gateway| {
-            if let Some(pace) = pace.as_mut() {
-                pace.tick().await;
-            }
-            let response = timeout(*limit, gateway.send(sample, headers, signs)).await;
-            let response = response.unwrap_or_else(|_| Err("the request timed out".to_owned()));
-            response.map_err(|error| format!("no response from {}: {error}", gateway.label))
+    /// Compares the responses to one request, and records their differences and noise.
+    async fn compare(&mut self, call: &Call, run: &mut RouteRun<'_>) -> Verdict {
+        let (mut verdict, request_id) = self.settle(call, &run.reported).await.unwrap_or_else(|reason| {
+            (Verdict { doubt: Some(reason), is_unresponsive: true, ..Verdict::default() }, None)
+        });
+        run.unresponsive = if verdict.is_unresponsive { run.unresponsive + 1 } else { 0 };
+        run.old_failed |= verdict.old_failed;
+        let Sample { method, target, source, .. } = &call.sample;
+        let redactor = self.redactor.with_query(target);
+        let finding = |difference: &Difference| {
+            let [location, old, new] =
+                [&difference.location, &difference.old, &difference.new].map(|text| redactor.text(text));
+            let request = Some(format!("{method} {}", self.redactor.path(target)));
+            let finding = Finding {
+                location,
+                old,
+                new,
+                source: *source,
+                request,
+                request_id: request_id.clone(),
+                without: call.without.clone(),
+            };
+            (redactor.text(&difference.group()), finding)
         };
-        let (first, new) = (send(old).await?, send(new).await?);
-        let second = if matches!(sample.method.as_str(), "GET" | "HEAD") { Some(send(old).await?) } else { None };
-        Ok((first, new, second))
+        for difference in &verdict.differences {
+            run.reported.insert(difference.group());
+            let (group, finding) = finding(difference);
+            run.report.add(group, finding);
+        }
+        if verdict.differences.is_empty() {
+            run.sporadic.extend(verdict.new_failure.as_ref().map(finding));
+        }
+        verdict.noise.iter().for_each(|location| run.report.excuse(redactor.text(location)));
+        let error = verdict.status.filter(|status| *status >= 500);
+        let error = error.map(|status| format!("the backend failed on both sides ({status})"));
+        verdict.doubt = verdict.doubt.map(|reason| redactor.text(&reason)).or(error);
+        verdict
     }
 
-    /// Returns the differences, or why the responses are not evidence.
-    fn evaluate<'a>(
-        &self,
-        sample: &'a Sample,
-        responses: &Responses,
-        noise: &mut Noise,
-    ) -> Result<Outcome<'a>, String> {
-        let (first, new, second) = responses;
-        // Sluice's request IDs are version 7 UUIDs, and AWS's are not.
-        let is_from_sluice =
-            |response| request_id(response).is_some_and(|id| crate::args::request_id::parse(id).is_ok());
-        if self.shares_domain && second.iter().chain([first]).any(is_from_sluice) {
-            return Err("the domain in --against led to Sluice; pass the old gateway's own URL".to_owned());
-        }
-        let statuses = [first, second.as_ref().unwrap_or(first), new].map(|response| response.status().as_u16());
-        match statuses {
-            [429, ..] | [_, 429, _] => return Err(format!("throttled by {}", self.old.label)),
-            [.., 429] => return Err(format!("throttled by {}", self.new.label)),
-            [old @ (401 | 403), 401 | 403, new @ (401 | 403)] => {
-                return Err(format!("authorization failed on both sides ({old} and {new})"));
+    /// Sends a request until there is a verdict, and also returns Sluice's first request ID. Fails if the old gateway is not reached.
+    async fn settle(&mut self, call: &Call, reported: &BTreeSet<String>) -> Result<(Verdict, Option<String>), String> {
+        let mut trial = Trial::new(call.sample.is_safe());
+        let mut first_id = None;
+        loop {
+            for &side in trial.next_round() {
+                if let Some(pace) = &mut self.pace {
+                    pace.tick().await;
+                }
+                let gateway = if side == Side::Old { &self.old } else { &self.new };
+                let response = match gateway.send(call, self.timeout).await {
+                    Ok(response) => Ok(response),
+                    // A wrong --against says nothing about Sluice.
+                    Err(SendError::Unreachable(reason)) if side == Side::Old && trial.is_empty() => {
+                        return Err(format!("no response from {}: {reason}", gateway.label));
+                    }
+                    Err(SendError::Unreachable(reason) | SendError::Failed(reason)) => Err(reason),
+                };
+                let id = response.as_ref().ok().and_then(request_id);
+                // Sluice's request IDs are version 7 UUIDs, and AWS's are not.
+                let is_from_sluice = id.is_some_and(|id| crate::args::request_id::parse(id).is_ok());
+                if side == Side::New {
+                    first_id = first_id.or(id.map(str::to_owned));
+                } else if self.shares_domain && is_from_sluice {
+                    return Err("the domain in --against led to Sluice; pass the old gateway's own URL".to_owned());
+                }
+                trial.add(side, response);
             }
-            [first, second, _] if first != second => return Err(format!("the status of {} varies", self.old.label)),
-            _ => {}
+            if let Some(verdict) = trial.verdict(&self.rules, reported, OffsetDateTime::now_utc().unix_timestamp()) {
+                return Ok((verdict, first_id));
+            }
+            if trial.needs_backoff() {
+                sleep(BACKOFF).await;
+            }
         }
-        let now = OffsetDateTime::now_utc().unix_timestamp();
-        let (differences, is_noise) = self.rules.compare((first, second.as_ref()), new, noise, now);
-        let doubt = match statuses[0] {
-            status @ 500.. => Some(format!("the backend failed on both sides ({status})")),
-            status @ 400.. if sample.succeeded => Some(format!("recorded as a success, but {status} on both sides")),
-            _ => is_noise.then(|| "the body was not compared, because all of it varies".to_owned()),
-        };
-        Ok(Outcome { sample, request_id: request_id(new).map(str::to_owned), differences, doubt })
+    }
+}
+
+/// Counts a logged request as equal, different or inconclusive, and returns whether it is evidence.
+fn count(sample: &Sample, verdict: &Verdict, report: &mut RouteReport) -> bool {
+    if !verdict.differences.is_empty() {
+        report.different += 1;
+        return true;
+    }
+    let doubt = verdict.doubt.clone().or_else(|| match verdict.status? {
+        status @ (401 | 403) => Some(format!("authorization failed on both sides ({status} and {status})")),
+        status @ 400.. if sample.succeeded => Some(format!("recorded as a success, but {status} on both sides")),
+        404 => Some("not found on both sides (404)".to_owned()),
+        _ => verdict.is_all_noise.then(|| "the body was not compared, because all of it varies".to_owned()),
+    });
+    let is_equal = doubt.is_none();
+    *doubt.map_or(&mut report.equal, |reason| report.inconclusive.entry(reason).or_default()) += 1;
+    is_equal
+}
+
+fn protection(verdict: &Verdict) -> Protection {
+    match (verdict.differences.is_empty(), &verdict.doubt) {
+        (false, _) => Protection::Different,
+        (true, Some(_)) => Protection::NotCompared,
+        (true, None) => Protection::Equal,
     }
 }
 

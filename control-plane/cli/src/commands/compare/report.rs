@@ -4,7 +4,7 @@ use std::{collections::BTreeMap, path::PathBuf};
 
 use serde_json::{Value, json};
 
-use super::{reader::Position, sample::Source};
+use super::{pool::Source, reader::Position};
 use crate::{
     error::Exit,
     output::{
@@ -17,15 +17,19 @@ pub(super) const NO_ROUTE: &str = "(no route)";
 pub(super) const NO_PATH: &str = "the log has the route but no concrete path; add $context.path to the log format";
 /// The limit on the distinct differences of one route.
 const FINDINGS_MAX: usize = 50;
+/// The limit on the excused locations of one route.
+const NOISE_MAX: usize = 1000;
+const PARTLY_COMPARED: &str = "partly compared";
 const BAD_LINES_MAX: usize = 100;
 const HOSTS_MAX: usize = 100;
-const COLUMNS: [Column; 6] = [
+const COLUMNS: [Column; 7] = [
     column("ROUTE", "route"),
     column("RESULT", "result"),
     column("REQUESTS", "requests"),
     column("LOGGED ROUTES", "loggedRoutesCompared").secondary(),
     column("EQUAL", "equal"),
     column("DIFFERENT", "different"),
+    column("COVERAGE %", "coverage"),
 ];
 
 /// A difference, with the first request that showed it. All texts are redacted.
@@ -36,12 +40,27 @@ pub(super) struct Finding {
     pub(super) source: Source,
     pub(super) request: Option<String>,
     pub(super) request_id: Option<String>,
+    /// The credentials that the request was sent without.
+    pub(super) without: Option<String>,
 }
 
 impl Finding {
     pub(super) fn new(location: String, old: String, new: String, source: Source) -> Self {
-        Self { location, old, new, source, request: None, request_id: None }
+        Self { location, old, new, source, request: None, request_id: None, without: None }
     }
+}
+
+/// The result of requests without credentials, from best to worst.
+#[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
+pub(super) enum Protection {
+    Equal,
+    NotCompared,
+    Different,
+}
+
+/// Returns a percentage, rounded down so that 100 means all.
+fn percent(part: u64, total: u64) -> f64 {
+    (part * 10_000 / total.max(1)) as f64 / 100.0
 }
 
 #[derive(Default)]
@@ -58,6 +77,14 @@ pub(super) struct RouteReport {
     /// Each kind of difference, with the number of its occurrences.
     findings: BTreeMap<String, (Finding, u64)>,
     omitted: u64,
+    /// The logged requests that the compared ones stand for.
+    pub(super) covered: u64,
+    /// The logged requests that are identical to a compared one.
+    pub(super) covered_exactly: u64,
+    pub(super) protection: Option<Protection>,
+    /// The number of requests for which each location was excused.
+    noise: BTreeMap<String, u64>,
+    omitted_noise: u64,
 }
 
 impl RouteReport {
@@ -66,7 +93,21 @@ impl RouteReport {
     }
 
     pub(super) fn skip(&mut self, reason: &str) {
-        *self.not_sent.entry(reason.to_owned()).or_default() += 1;
+        self.skip_many(reason, 1);
+    }
+
+    pub(super) fn skip_many(&mut self, reason: &str, count: u64) {
+        if count > 0 {
+            *self.not_sent.entry(reason.to_owned()).or_default() += count;
+        }
+    }
+
+    pub(super) fn excuse(&mut self, location: String) {
+        if self.noise.len() < NOISE_MAX || self.noise.contains_key(&location) {
+            *self.noise.entry(location).or_default() += 1;
+        } else {
+            self.omitted_noise += 1;
+        }
     }
 
     /// Counts a difference. Differences with the same `group` are listed once.
@@ -82,7 +123,8 @@ impl RouteReport {
         match (self.findings.is_empty(), self.equal) {
             (false, _) => "different",
             (true, 0) => "not exercised",
-            (true, _) => "equal",
+            (true, _) if self.covered == self.requests && self.protection == Some(Protection::Equal) => "equal",
+            (true, _) => PARTLY_COMPARED,
         }
     }
 }
@@ -116,14 +158,29 @@ impl Report {
         }
     }
 
+    /// Returns a share of all logged requests. A bad line counts as a request that was not compared.
+    fn share(&self, part: impl Fn(&RouteReport) -> u64) -> f64 {
+        let requests: u64 = self.routes.iter().map(|route| route.requests).sum();
+        percent(self.routes.iter().map(part).sum(), requests + self.bad_line_count)
+    }
+
+    fn is_all_equal(&self) -> bool {
+        self.bad_line_count == 0 && self.routes.iter().all(|route| route.requests == 0 || route.result() == "equal")
+    }
+
     /// Returns the exit status. Agreement on the logged routes is enough only if no request was meant to be sent.
-    pub(super) fn exit(&self, samples_per_route: usize) -> Exit {
+    pub(super) fn exit(&self, samples_per_route: usize, min_coverage: f64) -> Exit {
         let evidence =
             |route: &RouteReport| if samples_per_route == 0 { route.logged_routes_compared } else { route.equal };
         if self.routes.iter().any(|route| !route.findings.is_empty()) {
             Exit::Failed
         } else if self.problem.is_none() && self.routes.iter().any(|one| one.route != NO_ROUTE && evidence(one) > 0) {
-            Exit::Done
+            let is_enough = if min_coverage < 100.0 {
+                self.share(|route| route.covered) >= min_coverage
+            } else {
+                self.is_all_equal()
+            };
+            if is_enough { Exit::Done } else { Exit::LowCoverage }
         } else {
             Exit::NothingCompared
         }
@@ -138,7 +195,8 @@ impl Report {
 
     pub(super) fn print(&self, output: Output, exit: Exit, samples_per_route: usize) {
         let result = match exit {
-            Exit::Done => "equal",
+            Exit::Done if samples_per_route == 0 || self.is_all_equal() => "equal",
+            Exit::Done | Exit::LowCoverage => PARTLY_COMPARED,
             Exit::Failed => "different",
             _ => "nothing compared",
         };
@@ -146,21 +204,30 @@ impl Report {
         let mut lines = vec![table::lines(&COLUMNS, &routes)];
         self.append_details(&mut lines);
         let count = |result: &str| self.routes.iter().filter(|route| route.result() == result).count();
-        let (equal, different, rest) = (count("equal"), count("different"), count("not exercised"));
+        let counts = ["equal", PARTLY_COMPARED, "different", "not exercised"]
+            .map(|result| format!("{} {result}", count(result)));
+        let coverage = self.share(|route| route.covered);
+        let exact_coverage = self.share(|route| route.covered_exactly);
         let logged: u64 = self.routes.iter().map(|route| route.logged_routes_compared).sum();
         lines.push(match samples_per_route {
             0 if exit == Exit::Done => format!("\nAll logged routes agree ({logged} checked). No request was sent."),
-            _ => format!("\nRoutes: {equal} equal, {different} different, {rest} not exercised."),
+            _ => format!("\nRoutes: {}.\nCoverage: {coverage}% of the logged requests by path shape, {exact_coverage}% by exact URL.", counts.join(", ")),
         });
         let is_all_skipped = !self.skipped_hosts.is_empty() && self.routes.iter().all(|route| route.requests == 0);
         let problem = is_all_skipped.then_some("No URL in the files belongs to the stage; name its host with --host.");
-        let fallback = (exit == Exit::NothingCompared).then_some("Nothing could be compared.");
+        let fallback = match exit {
+            Exit::NothingCompared => Some("Nothing could be compared."),
+            Exit::LowCoverage => Some("Less was compared than --min-coverage requires."),
+            _ => None,
+        };
         let problem = problem.or(self.problem.as_deref()).or(fallback);
         lines.extend(problem.map(str::to_owned));
         let bad_line = |(source, problem): &(Source, &str)| json!({"source": self.source(*source), "problem": problem});
         let value = json!({
             "result": result,
             "requests": self.routes.iter().map(|route| route.requests).sum::<u64>(),
+            "coverage": coverage,
+            "exactCoverage": exact_coverage,
             "routes": routes,
             "problem": problem,
             "skippedHosts": self.skipped_hosts,
@@ -171,12 +238,13 @@ impl Report {
     }
 
     fn route_json(&self, route: &RouteReport) -> Value {
-        let finding = |(Finding { location, old, new, source, request, request_id }, count): &(Finding, u64)| {
-            json!({
-                "at": location, "old": old, "sluice": new, "count": count,
-                "request": request, "source": self.source(*source), "requestId": request_id,
-            })
-        };
+        let finding =
+            |(Finding { location, old, new, source, request, request_id, without }, count): &(Finding, u64)| {
+                json!({
+                    "at": location, "old": old, "sluice": new, "count": count, "without": without,
+                    "request": request, "source": self.source(*source), "requestId": request_id,
+                })
+            };
         json!({
             "route": route.route,
             "result": route.result(),
@@ -186,6 +254,15 @@ impl Report {
             "different": route.different,
             "differences": route.findings.values().map(finding).collect::<Vec<_>>(),
             "moreDifferences": route.omitted,
+            "coverage": percent(route.covered, route.requests),
+            "exactCoverage": percent(route.covered_exactly, route.requests),
+            "withoutCredentials": match route.protection {
+                Some(Protection::Equal) => "equal",
+                Some(Protection::Different) => "different",
+                Some(Protection::NotCompared) | None => "not compared",
+            },
+            "noise": route.noise,
+            "moreNoise": route.omitted_noise,
             "inconclusive": route.inconclusive,
             "notSent": route.not_sent,
         })
@@ -194,12 +271,14 @@ impl Report {
     fn append_details(&self, lines: &mut Vec<String>) {
         for route in self.routes.iter().filter(|route| !route.findings.is_empty()) {
             lines.push(format!("\nDifferences in {} (old -> Sluice):", route.route));
-            for (Finding { location, old, new, source, request, request_id }, count) in route.findings.values() {
+            for (Finding { location, old, new, source, request, request_id, without }, count) in route.findings.values()
+            {
                 let change = if old == new { format!("{old} with another value") } else { format!("{old} -> {new}") };
                 let request_id = request_id.as_ref().map(|id| format!("request ID {id}"));
                 let example: Vec<_> =
                     [request.clone(), Some(self.source(*source)), request_id].into_iter().flatten().collect();
-                lines.push(format!("  {location}: {change} ({count}x)\n    {}", example.join(", ")));
+                let without = without.as_ref().map(|name| format!(" without {name}")).unwrap_or_default();
+                lines.push(format!("  {location}{without}: {change} ({count}x)\n    {}", example.join(", ")));
             }
             lines.extend((route.omitted > 0).then(|| format!("  and {} more", route.omitted)));
         }
@@ -208,7 +287,12 @@ impl Report {
         };
         let bad_lines = self.bad_lines.iter().map(|(source, problem)| format!("  {}: {problem}", self.source(*source)));
         let hosts = self.skipped_hosts.iter().map(|(host, count)| format!("  {host} ({count}x)"));
-        let sections: [(String, Vec<String>); 4] = [
+        let noise = self.routes.iter().filter(|route| !route.noise.is_empty()).map(|route| {
+            let more = (route.omitted_noise > 0).then(|| format!("and {} more", route.omitted_noise));
+            format!("  {}: {}", route.route, route.noise.keys().cloned().chain(more).collect::<Vec<_>>().join(", "))
+        });
+        let sections: [(String, Vec<String>); 5] = [
+            ("Excused as noise".to_owned(), noise.collect()),
             ("Skipped URLs of other hosts or base paths (see --host)".to_owned(), hosts.collect()),
             (
                 "Not evidence".to_owned(),

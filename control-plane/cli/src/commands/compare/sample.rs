@@ -1,15 +1,10 @@
 //! Routes every record, checks it against the logged route, and samples the requests to send for each route.
 
-use std::{
-    collections::BTreeMap,
-    hash::{BuildHasher as _, BuildHasherDefault, DefaultHasher},
-};
-
 use percent_encoding::percent_decode_str;
 use sluice_compile::has_dot_segment;
 
 use super::{
-    reader::Position,
+    pool::{Pool, Sample, Source},
     record::{Record, is_template, origin_form, split_route_key},
     redact::Redactor,
     report::{Finding, NO_PATH, NO_ROUTE, RouteReport},
@@ -19,34 +14,14 @@ use super::{
 /// The memory for all samples. A route's first sample is exempt if it is small.
 const SAMPLES_BYTES_MAX: usize = 64 * 1024 * 1024;
 const SMALL_BYTES_MAX: usize = 2048;
-
-/// The index of a file, and a position in it.
-pub(super) type Source = (usize, Position);
-
-/// A request to send.
-pub(super) struct Sample {
-    pub(super) source: Source,
-    pub(super) method: String,
-    /// The path after the stage, and the query.
-    pub(super) target: String,
-    pub(super) headers: Vec<(String, String)>,
-    pub(super) body: String,
-    pub(super) succeeded: bool,
-}
-
-impl Sample {
-    fn bytes(&self) -> usize {
-        let headers: usize = self.headers.iter().map(|(_, value)| value.len() + 100).sum();
-        2 * size_of::<Self>() + self.target.len() + headers + self.body.len()
-    }
-}
+/// The requests that a route tracks besides its samples, to find the frequent ones.
+const SPARE_MAX: usize = 256;
 
 /// The samples and results of one route.
 pub(super) struct RouteTraffic {
     pub(super) report: RouteReport,
     pub(super) needs_signature: bool,
-    /// The distinct requests with the lowest hashes: a uniform sample that is the same in every run.
-    pub(super) samples: BTreeMap<u64, Sample>,
+    pub(super) pool: Pool,
 }
 
 /// Selects the requests to send.
@@ -65,17 +40,21 @@ pub(super) struct Sampler<'a> {
     /// One element for each route, and a last one for requests without a route.
     pub(super) traffic: Vec<RouteTraffic>,
     bytes: usize,
+    /// Starts at `SPARE_MAX`, and is halved whenever the memory is full.
+    spare: usize,
 }
 
 impl<'a> Sampler<'a> {
     pub(super) fn new(router: &'a Router, rules: SamplingRules, redactor: &'a Redactor) -> Self {
-        let routes = router.lines.iter().map(|line| (routes::name(line), line.authorization_type == "AWS_IAM"));
-        let traffic = routes.chain([(NO_ROUTE.to_owned(), false)]).map(|(name, needs_signature)| RouteTraffic {
-            report: RouteReport::new(name),
-            needs_signature,
-            samples: BTreeMap::new(),
-        });
-        Self { router, rules, redactor, traffic: traffic.collect(), bytes: 0 }
+        let routes = router
+            .lines
+            .iter()
+            .map(|line| (routes::name(line), line.path.clone(), line.authorization_type == "AWS_IAM"));
+        let traffic =
+            routes.chain([(NO_ROUTE.to_owned(), String::new(), false)]).map(|(name, path, needs_signature)| {
+                RouteTraffic { report: RouteReport::new(name), needs_signature, pool: Pool::new(path) }
+            });
+        Self { router, rules, redactor, traffic: traffic.collect(), bytes: 0, spare: SPARE_MAX }
     }
 
     pub(super) fn add(&mut self, source: Source, record: Record) {
@@ -155,20 +134,26 @@ impl<'a> Sampler<'a> {
     }
 
     fn sample(&mut self, index: usize, sample: Sample) {
-        let hash = BuildHasherDefault::<DefaultHasher>::default();
-        let hash = hash.hash_one((&sample.method, &sample.target, &sample.headers, &sample.body));
-        let RouteTraffic { samples, report, .. } = &mut self.traffic[index];
-        let is_full = samples.len() >= self.rules.per_route;
-        if samples.contains_key(&hash) || (is_full && samples.last_key_value().is_none_or(|(last, _)| *last < hash)) {
+        if self.rules.per_route == 0 {
             return;
         }
-        let bytes = sample.bytes();
-        if self.bytes + bytes > SAMPLES_BYTES_MAX && (bytes > SMALL_BYTES_MAX || !samples.is_empty()) {
-            return report.skip("the samples exceed 64 MiB");
+        while self.spare > 0 && self.bytes + sample.bytes() > SAMPLES_BYTES_MAX {
+            self.spare /= 2;
+            for route in &mut self.traffic {
+                self.bytes -= route.pool.prune(self.rules.per_route + self.spare);
+            }
         }
-        let evicted = if is_full { samples.pop_last() } else { None };
-        self.bytes = self.bytes + bytes - evicted.map_or(0, |(_, evicted)| evicted.bytes());
-        samples.insert(hash, sample);
+        let RouteTraffic { pool, report, .. } = &mut self.traffic[index];
+        let exempt = if pool.len() == 0 { SMALL_BYTES_MAX } else { 0 };
+        match pool.add(sample, SAMPLES_BYTES_MAX.saturating_sub(self.bytes).max(exempt)) {
+            Some(bytes) => self.bytes += bytes,
+            None => report.skip("the samples exceed 64 MiB"),
+        }
+        // Pruning leaves at most twice this size.
+        let size = self.rules.per_route + self.spare;
+        if pool.len() >= 4 * size {
+            self.bytes -= pool.prune(size);
+        }
     }
 }
 
