@@ -4,6 +4,7 @@ import json
 
 import pytest
 from breaking_cases import CASES, KEY, http, rest, socket
+from breaking_field_cases import FIELD_CASES, URL, proxy
 from deployed import backend
 from harness import eventually, start_cluster
 from lambda_support import unique
@@ -50,25 +51,84 @@ def await_requests(cluster, expected, *arguments):
     eventually(check)
 
 
-def test_each_kind_of_change(cluster, tmp_path):
-    """No stage serves these APIs, so their functions and token issuers are never called."""
-    names = {case: unique("case") for case in CASES}
-    apply(cluster, tmp_path, {names[case]: before for case, (before, *_) in CASES.items()})
-    ids = {api["name"]: api["id"] for api in cluster.cli("api", "list")["items"]}
-    v1, v2, deployments = cluster.client("apigateway"), cluster.client("apigatewayv2"), {}
-    for case, ((kind, _), *_) in CASES.items():
-        api_id = ids[names[case]]
-        deployments[case] = v1.create_deployment(restApiId=api_id)["id"] if kind == "RestApi" else v2.create_deployment(ApiId=api_id)["DeploymentId"]
-    apply(cluster, tmp_path, {names[case]: after for case, (_, after, *_) in CASES.items()})
+def deploy(cluster, directory, definitions):
+    """Returns the API ID and the deployment ID of each name. No stage serves them, so no backend or token issuer is called."""
+    apply(cluster, directory, definitions)
+    v1 = cluster.client("apigateway")
+    v2 = cluster.client("apigatewayv2")
+    ids = {api["name"]: api["id"] for api in v1.get_rest_apis(limit=500)["items"]}
+    ids |= {api["Name"]: api["ApiId"] for api in v2.get_apis(MaxResults="500")["Items"]}
+
+    def create(kind, api_id):
+        return v1.create_deployment(restApiId=api_id)["id"] if kind == "RestApi" else v2.create_deployment(ApiId=api_id)["DeploymentId"]
+
+    return {name: (ids[name], create(kind, ids[name])) for name, (kind, _) in definitions.items()}
+
+
+def compare(cluster, directory, cases):
+    names = {case: unique("case") for case in cases}
+    deployed = deploy(cluster, directory, {names[case]: before for case, (before, *_) in cases.items()})
+    apply(cluster, directory, {names[case]: after for case, (_, after, *_) in cases.items()})
+    return {case: breaking(cluster, *deployed[names[case]]) for case in cases}
+
+
+@pytest.mark.parametrize("cases", [CASES, pytest.param(FIELD_CASES, marks=pytest.mark.slow)], ids=["requests", "other fields"])
+def test_each_kind_of_change(cluster, tmp_path, cases):
     wrong = {}
-    for case, (_, _, *expected) in CASES.items():
-        found = breaking(cluster, ids[names[case]], deployments[case])
+    for case, found in compare(cluster, tmp_path, cases).items():
+        expected = cases[case][2:]
         lines = [f"{one['route']} {'!' if one['certain'] else '?'} {one['message']}" for one in found["items"]]
         if len(lines) != len(expected) or not all(map(str.startswith, lines, expected)):
             wrong[case] = lines
         assert all(one["requests"] is None for one in found["items"])
         assert found["incompleteReason"] == ("no stage serves the deployment" if lines else None)
     assert not wrong, json.dumps(wrong, indent=1)
+
+
+@pytest.mark.slow
+def test_ids_are_distinct_and_equal_in_another_cluster(cluster, tmp_path):
+    def ids(running):
+        links = [running.cli("vpc-link", "create", name, "--target", "127.0.0.1:9")["id"] for name in ("blue", "green")]
+        linked = [rest({"GET /a": proxy(connectionType="VPC_LINK", connectionId=link)}) for link in links]
+        found = compare(running, tmp_path, CASES | FIELD_CASES | {"link": linked})
+        return {case: [change["id"] for change in one["items"]] for case, one in found.items()}
+
+    first = ids(cluster)
+    assert first["link"] and all(len(set(found)) == len(found) for found in first.values())
+    with start_cluster(tmp_path / "dev.log", "--control-nodes", "1", "--data-nodes", "1") as other:
+        assert ids(other) == first
+
+
+@pytest.mark.slow
+def test_a_copy_with_new_object_ids_has_no_changes(cluster, tmp_path):
+    definitions = {unique("copy"): before for before, *_ in (CASES | FIELD_CASES).values()}
+    deployed = deploy(cluster, tmp_path, definitions)
+    empty = dict([rest([], requestValidators={}), http([]), socket([])])
+    apply(cluster, tmp_path, {name: (kind, empty[kind]) for name, (kind, _) in definitions.items()})
+    apply(cluster, tmp_path, definitions)
+    for name, ids in deployed.items():
+        assert breaking(cluster, *ids)["items"] == [], definitions[name]
+
+
+def test_an_id_accepts_only_the_reviewed_change(cluster, tmp_path):
+    name = unique("shop")
+    api_id, first = deploy(cluster, tmp_path, {name: rest({"GET /a": proxy(), "GET /b": {}})})[name]
+
+    def gate(*ids, to=()):
+        return cluster.run("deployment", "diff", api_id, first, *to, "--fail-on-breaking", "--accept", ",".join(ids), "-o", "table")
+
+    _, second = deploy(cluster, tmp_path, {name: rest({"GET /a": proxy(uri=f"{URL}/v2")})})[name]
+    removed, moved = (change["id"] for change in breaking(cluster, api_id, first)["items"])
+    # Pipelines store IDs, so a later release must compute the same ones.
+    assert (removed, moved) == ("7c74af3a1c1100d7", "29e949c1a870c05e")
+    assert gate(moved).returncode == BREAKING
+    passed = gate(removed, moved)
+    assert passed.returncode == 0 and f"accepted   GET /b: removed (requests: unknown) [{removed}]" in passed.stdout
+
+    apply(cluster, tmp_path, {name: rest({"GET /a": proxy(uri=f"{URL}/v3")})})
+    failed = gate(removed, moved)
+    assert failed.returncode == BREAKING and f"no breaking change has the ID {moved}" in failed.stderr and removed not in failed.stderr
+    assert gate(removed, moved, to=[second]).returncode == 0
 
 
 MOCK = {"methodIntegration": {"type": "MOCK", "requestTemplates": {"application/json": '{"statusCode": 200}'}, "integrationResponses": {"200": {"statusCode": "200"}}}}
@@ -94,6 +154,8 @@ def test_a_member_sees_the_requests_of_each_change_and_a_pipeline_fails(own_clus
     failed = member.run(*gate)
     assert (failed.returncode, json.loads(failed.stdout)["items"][0]["breaking"]["stages"]) == (BREAKING, ["prod"])
     assert "GET /pets/{id}: an API key is now required (requests: 3)" in member.run(*gate, "-o", "table").stdout
+    accepted = member.cli(*gate, *(f"--accept={change['id']}" for change in breaking(member, name)["items"]))
+    assert [change["accepted"] for change in accepted["items"][0]["breaking"]["items"]] == [True] * 4
     assert member.run("deployment", "diff", name, "--stage", "prdo", "--fail-on-breaking").returncode == 1
 
     # The API is shared, which does not let the other team read it.
@@ -117,15 +179,15 @@ def server():
 
 def test_routes_are_counted_by_their_keys(cluster, tmp_path, server):
     web, chat = unique("web"), unique("chat")
-    proxy = {"integration": {"integrationType": "HTTP_PROXY", "integrationUri": f"http://{server.address}"}}
-    apply(cluster, tmp_path, {web: http({"GET /a": proxy, "$default": proxy}, stages=PROD), chat: socket(["send"], stages=PROD)})
+    route = {"integration": {"integrationType": "HTTP_PROXY", "integrationUri": f"http://{server.address}"}}
+    apply(cluster, tmp_path, {web: http({"GET /a": route, "$default": route}, stages=PROD), chat: socket(["send"], stages=PROD)})
     web_id, chat_id = (cluster.cli("api", "get", name)["id"] for name in (web, chat))
     assert [cluster.invoke(web_id, f"/prod/{path}").status for path in "abb"] == [200] * 3
     with connect(f"{cluster.gateway.replace('http', 'ws')}/_aws/execute-api/{chat_id}/prod", proxy=None) as client:
         for _ in range(2):
             client.send('{"action": "send"}')
-        apply(cluster, tmp_path, {web: http({"PUT /a": proxy}, stages={"prod": {}}), chat: socket({"$connect": KEY}, stages={"prod": {}})})
-        await_requests(cluster, [("send", 2), ("$connect", 1)], chat)
+        apply(cluster, tmp_path, {web: http({"PUT /a": route}, stages={"prod": {}}), chat: socket({"$connect": KEY}, stages={"prod": {}})})
+        await_requests(cluster, [("send", 2), ("$connect", 1), ("$connect", 1)], chat)
     await_requests(cluster, [("$default", 2), ("GET /a", 1)], web)
 
     cluster.cli("stage", "set", web, "prod", "autoDeploy=true")

@@ -12,12 +12,12 @@ use sluice_plan::{
     planner::Tools,
 };
 use sluice_proto::{
-    admin::{BreakingChange, DiffReply, DiffRequest},
+    admin::{BreakingChange, BreakingChanges, DiffReply, DiffRequest},
     model::{Kind, RestApi, Stage},
 };
 use tonic::Response;
 
-use super::breaking::{self, traffic::with_requests};
+use super::breaking::{self, Environment, traffic::with_requests};
 use crate::{
     access::call::Call,
     node::{blocking::run_blocking, replica::Replica},
@@ -33,6 +33,7 @@ pub(super) async fn diff<R: Replica>(
 ) -> Result<Response<DiffReply>, AdminError> {
     let view = fresh_view(&admin.replica, call, message.stale).await?;
     let (stale, number, tools) = (message.stale, view.number(), admin.tools.clone());
+    let accepted_ids = message.accepted_ids.clone();
     let compare = move || {
         let differences = differences(&view, &tools.compiler, &message)?;
         Ok::<_, AdminError>((
@@ -42,8 +43,10 @@ pub(super) async fn diff<R: Replica>(
     };
     let (Differences { lines, more, .. }, found) = run_blocking(compare).await??;
     let mut reply = DiffReply { differences: lines, more: u32::try_from(more).unwrap_or(u32::MAX), breaking: None };
-    if let Some((changes, api, stages)) = found {
-        reply.breaking = Some(with_requests(changes, &api, &stages, &admin.metrics, admin.replica.now_ms()).await);
+    if let Some((mut changes, api, stages)) = found {
+        let unmatched_ids = breaking::accept(&mut changes, &accepted_ids);
+        let counted = with_requests(changes, &api, &stages, &admin.metrics, admin.replica.now_ms()).await;
+        reply.breaking = Some(BreakingChanges { unmatched_ids, covers_all_fields: true, ..counted });
     }
     Ok(admin.answer(stale, number, reply))
 }
@@ -67,7 +70,14 @@ fn find_breaking(
     let stages = read::all_of_api::<Stage>(view, api_id).into_iter().map(|found| found.document);
     let stages = stages.filter(|stage| stage_name.as_ref().map_or(serves(stage), |name| *name == stage.stage_name));
     let api = read::by_id(view, api_id).unwrap_or_default();
-    Ok((breaking::find(&before, &after, &tools.secrets.credentials(view)?), api, stages.collect()))
+    let stages: Vec<Stage> = stages.collect();
+    let environment = Environment {
+        api_id,
+        key: &tools.secrets.credentials(view)?,
+        links: read::vpc_links(view),
+        serves_mcp: stages.iter().any(|stage| stage.mcp.as_ref().is_some_and(|mcp| mcp.enabled())),
+    };
+    Ok((breaking::find(&before, &after, &environment), api, stages))
 }
 
 fn differences(view: &StateView, compiler: &Compiler, message: &DiffRequest) -> Result<Differences, AdminError> {

@@ -1,182 +1,168 @@
 //! Finds the changes between two definitions of an API after which requests that succeeded can fail.
 //!
-//! Sample requests are routed in both definitions. Each old method is then compared with the methods that now receive its requests.
+//! Sample requests are routed in both definitions. Each old method is then compared, field by field, with the methods that now receive
+//! its requests. [`rules`] has the rule of each field, and a changed field without a rule is reported.
 
-mod requirements;
+mod checks;
+mod definition;
+mod field;
+mod json;
+mod models;
+mod resolve;
+mod routing;
+mod rules;
 mod schema;
+mod schema_node;
+#[cfg(test)]
+mod tests;
 pub(crate) mod traffic;
+mod walk;
 
-use std::{
-    collections::{BTreeMap, BTreeSet},
-    sync::Arc,
-};
+use std::collections::BTreeSet;
 
-use serde_json::Value;
-use sluice_compile::{Captures, CompiledApi, CompiledMethod, Entry, UNMATCHED_ROUTE, Verb, compile_entries};
-use sluice_model::{
-    CredentialKey,
-    check::model::BUILT_IN,
-    protocol::{CONNECT, DEFAULT, Protocol},
-};
-use sluice_plan::document::{read, resource_kind::ResourceKind};
-use sluice_proto::{
-    admin::BreakingChange,
-    model::{Model, RestApi},
-};
+use sluice_compile::Entry;
+use sluice_model::{CredentialKey, protocol::Protocol};
+use sluice_proto::{admin::BreakingChange, model::VpcLink};
 
-use self::{requirements::Requirements, schema::Models};
-use super::matching::route_alone;
+use self::{
+    definition::Definition,
+    field::{Context, Finding},
+    routing::{Destinations, Router, path_of, shape},
+};
 
 const MESSAGE_CHARS_MAX: usize = 600;
+const ID_CHARS: usize = 16;
 
-/// One side of the comparison.
-struct Definition {
-    api: RestApi,
-    router: Arc<CompiledApi>,
-    /// By the name of the method or route.
-    requirements: BTreeMap<String, Requirements>,
-    models: Models,
-}
-
-impl Definition {
-    /// Returns `None` if the routes do not compile.
-    fn new(entries: &[Entry], key: &CredentialKey) -> Option<Self> {
-        let routes: Vec<Entry> = entries.iter().filter_map(route_alone).collect();
-        let (api, router) = (documents(entries).next()?, compile_entries(&routes, key, None, None).ok()?);
-        let own = documents(entries).map(|model: Model| (model.name, model.schema.unwrap_or_default()));
-        let models = BUILT_IN.into_iter().map(|(name, text)| (name.to_owned(), text.to_owned())).chain(own);
-        let models = models.map(|(name, text)| (name, serde_json::from_str(&text).unwrap_or_default())).collect();
-        Some(Self { requirements: requirements::by_route(&api, entries), models, api, router })
-    }
-
-    /// Returns the name of the route that receives a request for `target`, which is a path or a WebSocket route key.
-    fn route(&self, verb: Verb, target: &str) -> Option<String> {
-        if Protocol::from_api(&self.api) != Protocol::WebSocket {
-            return self.router.route(verb, target, &mut Captures::new()).map(|method| name(method));
-        }
-        let key = if target == CONNECT { target.to_owned() } else { self.router.message_route(target.to_owned()) };
-        (key != UNMATCHED_ROUTE).then_some(key)
-    }
-
-    /// Returns targets that together reach every route.
-    fn samples(&self) -> Vec<String> {
-        if Protocol::from_api(&self.api) == Protocol::WebSocket {
-            return self.requirements.keys().cloned().chain([CONNECT.to_owned()]).collect();
-        }
-        let paths = self.router.methods().iter().map(|method| shape(&method.resource.path));
-        let paths = paths.flat_map(|path| if path == DEFAULT { vec!["/".into(), "/{+}".into()] } else { vec![path] });
-        // A greedy path gets a short and a long sample.
-        let long = ["~~"; 32].join("/");
-        paths.flat_map(|path| ["~~", &long].map(|rest| path.replace("{}", "~~").replace("{+}", rest))).collect()
-    }
+/// The facts about the cluster that a comparison needs.
+pub(super) struct Environment<'a> {
+    pub(super) api_id: &'a str,
+    pub(super) key: &'a CredentialKey,
+    pub(super) links: Vec<VpcLink>,
+    /// Whether a compared stage offers its methods as MCP tools.
+    pub(super) serves_mcp: bool,
 }
 
 /// Compares two definitions of an API. The changes have no request counts yet.
-pub(super) fn find(before: &[Entry], after: &[Entry], key: &CredentialKey) -> Vec<BreakingChange> {
-    let (Some(old), Some(new)) = (Definition::new(before, key), Definition::new(after, key)) else {
-        return vec![may_break("endpoint", "the routes do not compile, so they cannot be compared")];
-    };
-    let mut destinations = BTreeMap::<String, BTreeSet<Option<String>>>::new();
-    for target in old.samples().into_iter().chain(new.samples()).collect::<BTreeSet<_>>() {
-        for (verb, route) in Verb::ALL.into_iter().filter_map(|verb| Some((verb, old.route(verb, &target)?))) {
-            destinations.entry(route).or_default().insert(new.route(verb, &target));
-        }
+pub(super) fn find(before: &[Entry], after: &[Entry], environment: &Environment<'_>) -> Vec<BreakingChange> {
+    let old = Definition::new(before);
+    let new = Definition::new(after);
+    let cache = Default::default();
+    let context = Context::new(&old, &new, &cache, environment.serves_mcp);
+    let mut changes = Vec::from_iter(api_findings(context).into_iter().map(|found| environment.change("", found)));
+    if old.routes == new.routes {
+        return changes;
     }
-    let remaining: BTreeSet<String> = new.router.methods().iter().map(|method| shape(&name(method))).collect();
-    let (mut compared, open) = (BTreeMap::new(), Requirements::default());
-    let mut compare_models = |before: &str, after: &str| {
-        let reasons = || schema::stricter((&old.models, before), (&new.models, after));
-        compared.entry([before, after].map(str::to_owned)).or_insert_with(reasons).clone()
-    };
-    let mut changes = api_changes(&old, &new);
-    for (route, destinations) in destinations {
-        let mut found = Vec::from_iter((!remaining.contains(&shape(&route))).then(|| removal(&destinations)));
-        for destination in destinations.iter().flatten() {
-            let [before, after] = [old.requirements.get(&route), new.requirements.get(destination)];
-            for mut change in after.unwrap_or(&open).stricter_than(before.unwrap_or(&open), &mut compare_models) {
-                if shape(destination) != shape(&route) {
-                    change.message = format!("for requests that now go to {destination}, {}", change.message);
-                }
-                found.push(change);
+    let routed = Router::new(before, environment.key).and_then(|old| {
+        let new = Router::new(after, environment.key)?;
+        Ok((routing::destinations(&old, &new)?, new.shapes()))
+    });
+    match routed {
+        Ok((all, remaining)) => {
+            for (route, destinations) in all {
+                let found = route_findings(context, &route, &destinations, &remaining);
+                changes.extend(found.into_iter().map(|found| environment.change(&route, found)));
             }
         }
-        changes.extend(found.into_iter().map(|change| BreakingChange { route: route.clone(), ..change }));
+        Err(reason) => {
+            let message = format!("{reason}, so they cannot be compared");
+            changes.push(
+                environment.change("", Finding::new("endpoint", message, serde_json::json!([old.routes, new.routes]))),
+            );
+        }
     }
     changes
 }
 
-fn removal(destinations: &BTreeSet<Option<String>>) -> BreakingChange {
-    let routes = Vec::from_iter(destinations.iter().flatten().map(String::as_str)).join(", ");
-    match destinations.contains(&None) {
-        true if routes.is_empty() => breaks("removed", "removed"),
-        true => breaks("removed", format!("removed; only some of its requests now go to {routes}")),
-        false => may_break("rerouted", format!("removed; its requests now go to {routes}")),
+/// Returns the changes that affect every route.
+fn api_findings(context: Context<'_>) -> Vec<Finding> {
+    let Context { old, new, .. } = context;
+    let mut found = walk::compare(&rules::API, context, "", &old.api, &new.api);
+    for name in json::keys(&old.gateway_responses, &new.gateway_responses) {
+        let path = format!("gatewayResponses[{name}]");
+        let [was, is] = [old, new].map(|side| side.gateway_response(name));
+        found.extend(walk::compare(&rules::GATEWAY_RESPONSE, context, &path, was, is));
+    }
+    for name in json::keys(&old.model_settings, &new.model_settings) {
+        let [was, is] = [old, new].map(|side| &side.model_settings[name]);
+        found.extend(walk::compare(&rules::MODEL, context, &format!("models[{name}]"), was, is));
+    }
+    found
+}
+
+/// Compares an old route with each route that now receives its requests. `remaining` has the shapes of the new routes.
+fn route_findings(
+    context: Context<'_>,
+    route: &str,
+    destinations: &Destinations,
+    remaining: &BTreeSet<String>,
+) -> Vec<Finding> {
+    let has_same_path = |other: &String| shape(path_of(other)) == shape(path_of(route));
+    // `GET` may become `ANY`, and the reverse, unless the HTTP method is part of the name of an MCP tool.
+    let is_replaced = !context.serves_mcp && destinations.keys().all(|one| one.as_ref().is_some_and(has_same_path));
+    let is_removed = !is_replaced && !remaining.contains(&shape(route));
+    let mut all = Vec::from_iter(is_removed.then(|| removal(destinations)));
+    let rules = if context.new.protocol == Protocol::Rest { &rules::METHOD } else { &rules::ROUTE };
+    for (destination, verbs) in destinations {
+        let Some(destination) = destination else { continue };
+        let old_route = &context.old.routes[route];
+        let new_route = &context.new.routes[destination];
+        let context = Context { old_route, new_route, verbs, ..context };
+        for mut found in walk::compare(rules, context, "", old_route, new_route) {
+            if is_removed && found.kind == "rerouted" {
+                continue;
+            }
+            if shape(destination) != shape(route) {
+                found.message = format!("for requests that now go to {destination}, {}", found.message);
+                found.evidence = serde_json::json!([shape(destination), found.evidence]);
+            }
+            all.push(found);
+        }
+    }
+    all
+}
+
+fn removal(destinations: &Destinations) -> Finding {
+    let routes = Vec::from_iter(destinations.keys().flatten().map(String::as_str)).join(", ");
+    let evidence = serde_json::json!(routes);
+    match destinations.contains_key(&None) {
+        true if routes.is_empty() => Finding::new("removed", "removed", evidence).certain(),
+        true => Finding::new("removed", format!("removed; only some of its requests now go to {routes}"), evidence)
+            .certain(),
+        false => Finding::new("rerouted", format!("removed; its requests now go to {routes}"), evidence),
     }
 }
 
-/// Returns the changes that affect every route.
-fn api_changes(old: &Definition, new: &Definition) -> Vec<BreakingChange> {
-    let (before, after) = (&old.api, &new.api);
-    let is_stricter_policy = match (statements(before), statements(after)) {
-        (None, None) => false,
-        (None, Some(_)) => true,
-        // Without a policy, an identity or a Lambda authorizer must allow what the policy allowed.
-        (Some(_), None) => new.requirements.values().any(Requirements::uses_policies),
-        (Some(before), Some(after)) => {
-            before.iter().any(|one| one["Effect"] == "Allow" && !after.contains(one))
-                || after.iter().any(|one| one["Effect"] != "Allow" && !before.contains(one))
+impl Environment<'_> {
+    /// Returns the name of a VPC link, unless another link has it too.
+    fn link_name(&self, id: &str) -> Option<&str> {
+        let name = self.links.iter().find(|link| link.id == id)?.name.as_str();
+        self.links.iter().all(|link| link.id == id || link.name != name).then_some(name)
+    }
+
+    /// Pipelines store the IDs of changes, so an ID depends neither on the message nor on an ID that the cluster generated.
+    fn change(&self, route: &str, Finding { kind, message, certain, mut evidence }: Finding) -> BreakingChange {
+        json::edit_strings(&mut evidence, &|text| match self.link_name(text) {
+            Some(name) => format!("<link {name}>"),
+            None => text.replace(self.api_id, "<api>"),
+        });
+        let identity = serde_json::json!([shape(route), kind, certain, evidence]);
+        BreakingChange {
+            id: json::digest(identity)[..ID_CHARS].to_owned(),
+            route: route.to_owned(),
+            kind: kind.to_owned(),
+            message: message.chars().take(MESSAGE_CHARS_MAX).collect(),
+            certain,
+            ..BreakingChange::default()
         }
-    };
-    let is_disabled = after.disable_execute_api_endpoint() && !before.disable_execute_api_endpoint();
-    let is_reselected = Protocol::from_api(after) == Protocol::WebSocket
-        && before.route_selection_expression != after.route_selection_expression;
-    let key_source = |api: &RestApi| {
-        api.api_key_source() == "AUTHORIZER" || api.api_key_selection_expression().contains("authorizer")
-    };
-    let moves_keys = key_source(before) != key_source(after) && new.requirements.values().any(|one| one.api_key);
-    let changes = [
-        moves_keys.then(|| may_break("api-key", "the source of API keys changes")),
-        is_stricter_policy.then(|| may_break("policy", "the resource policy changes")),
-        is_disabled.then(|| may_break("endpoint", "the default endpoint is disabled")),
-        is_reselected.then(|| may_break("rerouted", "the route selection expression changes")),
-    ];
-    changes.into_iter().flatten().collect()
+    }
 }
 
-/// Returns the statements of the resource policy without their labels, or `None` if the API has no policy.
-fn statements(api: &RestApi) -> Option<Vec<Value>> {
-    let text = api.policy.as_deref().filter(|text| !text.is_empty())?;
-    let statement =
-        serde_json::from_str(text).map_or_else(|_| text.into(), |policy: Value| policy["Statement"].clone());
-    let mut statements = statement.as_array().cloned().unwrap_or_else(|| vec![statement]);
-    statements.iter_mut().filter_map(Value::as_object_mut).for_each(|statement| drop(statement.shift_remove("Sid")));
-    Some(statements)
-}
-
-fn name(method: &CompiledMethod) -> String {
-    let rest_name = || format!("{} {}", method.verb.as_str(), method.resource.path);
-    method.route.as_ref().map_or_else(rest_name, |route| route.key.to_string())
-}
-
-/// Removes the names of path parameters, which clients do not see: `GET /pets/{id}` becomes `GET /pets/{}`.
-fn shape(route: &str) -> String {
-    let segments = route.split('/').map(|segment| match segment.starts_with('{') {
-        true if segment.ends_with("+}") => "{+}",
-        true => "{}",
-        false => segment,
-    });
-    Vec::from_iter(segments).join("/")
-}
-
-fn documents<N: ResourceKind>(entries: &[Entry]) -> impl Iterator<Item = N> {
-    entries.iter().filter(|entry| entry.table == N::TABLE).filter_map(|entry| read::decode(entry.table, &entry.bytes))
-}
-
-fn breaks(kind: &str, message: impl AsRef<str>) -> BreakingChange {
-    BreakingChange { certain: true, ..may_break(kind, message) }
-}
-
-fn may_break(kind: &str, message: impl AsRef<str>) -> BreakingChange {
-    let message = message.as_ref().chars().take(MESSAGE_CHARS_MAX).collect();
-    BreakingChange { kind: kind.to_owned(), message, ..BreakingChange::default() }
+/// Marks the changes that have one of `ids` as accepted. Returns the IDs that no change has.
+pub(super) fn accept(changes: &mut [BreakingChange], ids: &[String]) -> Vec<String> {
+    let ids = BTreeSet::from_iter(ids);
+    for change in changes.iter_mut() {
+        change.accepted = ids.contains(&change.id);
+    }
+    let known = BTreeSet::from_iter(changes.iter().map(|change| &change.id));
+    ids.difference(&known).map(|id| (*id).clone()).collect()
 }

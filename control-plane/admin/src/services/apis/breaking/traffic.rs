@@ -11,7 +11,7 @@ use sluice_proto::{
 };
 use tonic::Status;
 
-use super::shape;
+use super::routing::shape;
 
 const SPAN_MS: u64 = 7 * 24 * 3_600_000;
 /// Leaves time to respond before a client's default timeout, but lets a query wait for an unreachable control node.
@@ -38,7 +38,8 @@ pub(crate) async fn with_requests(
             Err(reason) => incomplete_reason = Some(reason),
         }
     }
-    items.sort_by_key(|change| Reverse((change.requests.unwrap_or(0), change.certain)));
+    // Accepted changes come last, so the list has an unaccepted change if there is any.
+    items.sort_by_key(|change| (change.accepted, Reverse((change.requests.unwrap_or(0), change.certain))));
     let more = u32::try_from(items.len().saturating_sub(CHANGES_MAX)).unwrap_or(u32::MAX);
     items.truncate(CHANGES_MAX);
     BreakingChanges {

@@ -22,6 +22,7 @@ use crate::{
 Examples:
   sluice deployment diff pets                  # undeployed changes, for each deployment that a stage serves
   sluice deployment diff pets --stage prod --fail-on-breaking
+  sluice deployment diff pets --stage prod --fail-on-breaking --accept 5d41402abc4b2a76
   sluice deployment diff pets abc123
   sluice deployment diff pets abc123 def456 -o json")]
 pub(crate) struct Diff {
@@ -37,6 +38,9 @@ pub(crate) struct Diff {
     /// Exit with status 7 if a change breaks or may break clients
     #[arg(long)]
     fail_on_breaking: bool,
+    /// Accept the reviewed breaking changes with these IDs, so that they do not cause status 7
+    #[arg(long, value_name = "ID[,ID...]", value_delimiter = ',')]
+    accept: Vec<String>,
     #[command(flatten)]
     freshness: Freshness,
 }
@@ -53,7 +57,7 @@ struct Drift {
 
 impl Diff {
     pub(crate) async fn run(self, session: &Session) -> Result<(), CliError> {
-        let Self { api, from, to, stage, fail_on_breaking, freshness } = self;
+        let Self { api, from, to, stage, fail_on_breaking, accept, freshness } = self;
         let session = &session.reading(freshness);
         let api_id = session.id_of(&API, &api).await?;
         let mut stages: Vec<_> = session.every(&STAGE, &api_id).await?.iter().map(stored_json).collect();
@@ -83,8 +87,13 @@ impl Diff {
         }
         let mut drifts = Vec::with_capacity(begins.len());
         for from in begins {
-            let message =
-                DiffRequest { to: to.clone(), stage_name: stage.clone(), find_breaking: true, ..since(&api_id, &from) };
+            let message = DiffRequest {
+                to: to.clone(),
+                stage_name: stage.clone(),
+                find_breaking: true,
+                accepted_ids: accept.clone(),
+                ..since(&api_id, &from)
+            };
             let found = send(session, message).await?;
             drifts.push(Drift { stages: serving(&stages, &from), from, to: to.clone(), found });
         }
@@ -94,17 +103,33 @@ impl Diff {
         let text: Vec<_> = drifts.iter().map(Drift::to_text).collect();
         session.output.either(&marked(json!({"items": items}), stale.as_ref()), &text.join("\n\n"));
         let found: Option<Vec<_>> = drifts.iter().map(|drift| drift.found.breaking.as_ref()).collect();
-        let too_old = "the control node's release cannot find breaking changes; upgrade it";
-        match found.map(|all| all.iter().any(|one| !one.items.is_empty())) {
-            None if fail_on_breaking => return Err(CliError::failed(too_old)),
-            None => session.output.note(too_old),
-            Some(true) if fail_on_breaking => {
-                return Err(CliError::new(Exit::Breaking, "breaking-changes", "a change breaks or may break clients"));
+        let Some(found) = found else {
+            let too_old = "the control node's release cannot find breaking changes; upgrade it";
+            if fail_on_breaking {
+                return Err(CliError::failed(too_old));
             }
-            Some(_) => {}
+            session.output.note(too_old);
+            return Ok(());
+        };
+        for warning in warnings(&found, &accept) {
+            session.output.note(&warning);
+        }
+        if fail_on_breaking && found.iter().flat_map(|one| &one.items).any(|change| !change.accepted) {
+            let message = "a change breaks or may break clients; after reviewing it, pass its ID to --accept";
+            return Err(CliError::new(Exit::Breaking, "breaking-changes", message));
         }
         Ok(())
     }
+}
+
+/// Returns warnings about an incomplete comparison, or about accepted IDs that no comparison has.
+fn warnings(found: &[&BreakingChanges], accepted_ids: &[String]) -> Vec<String> {
+    if found.iter().any(|one| !one.covers_all_fields) {
+        let ignored = "integrations, responses, CORS and --accept";
+        return vec![format!("the check is incomplete: the control node's release ignores {ignored}; upgrade it")];
+    }
+    let unmatched = accepted_ids.iter().filter(|id| found.iter().all(|one| one.unmatched_ids.contains(id)));
+    unmatched.map(|id| format!("no breaking change has the ID {id}; remove it from --accept")).collect()
 }
 
 /// Returns the request that compares a deployment with the API's current definition.
@@ -147,12 +172,7 @@ fn count(found: &DiffReply) -> usize {
 impl Drift {
     fn to_json(&self) -> Value {
         let Self { from, to, stages, found } = self;
-        let breaking = found.breaking.as_ref().map(|BreakingChanges { items, more, stages, incomplete_reason, .. }| {
-            let items = Vec::from_iter(items.iter().map(|BreakingChange { route, kind, message, certain, requests, .. }| {
-                json!({"route": route, "kind": kind, "message": message, "certain": certain, "requests": requests})
-            }));
-            json!({"items": items, "more": more, "stages": stages, "incompleteReason": incomplete_reason})
-        });
+        let breaking = found.breaking.as_ref().map(breaking_json);
         let (differences, more) = (&found.differences, found.more);
         json!({"from": from, "to": to, "stages": stages, "differences": differences, "more": more, "breaking": breaking})
     }
@@ -179,15 +199,33 @@ impl Drift {
     }
 }
 
+fn breaking_json(found: &BreakingChanges) -> Value {
+    let items = found.items.iter().map(|BreakingChange { id, route, kind, message, certain, requests, accepted }| {
+        json!({
+            "route": route, "kind": kind, "message": message, "certain": certain, "requests": requests,
+            "id": (!id.is_empty()).then_some(id), "accepted": accepted,
+        })
+    });
+    json!({
+        "items": Vec::from_iter(items), "more": found.more, "stages": found.stages,
+        "incompleteReason": found.incomplete_reason, "coversAllFields": found.covers_all_fields,
+    })
+}
+
 fn breaking_text(BreakingChanges { items, more, stages, incomplete_reason, .. }: &BreakingChanges) -> String {
     let stages = if stages.is_empty() { String::new() } else { format!(" on {}", stages.join(", ")) };
     let mut lines = vec![format!("\nbreaking changes, with the requests of the last 7 days{stages}:")];
     let at_least = if incomplete_reason.is_some() { "at least " } else { "" };
-    for BreakingChange { route, message, certain, requests, .. } in items {
-        let verdict = if *certain { "breaks   " } else { "may break" };
+    for BreakingChange { id, route, message, certain, requests, accepted, .. } in items {
+        let verdict = match (accepted, certain) {
+            (true, _) => "accepted ",
+            (false, true) => "breaks   ",
+            (false, false) => "may break",
+        };
+        let id = if id.is_empty() { String::new() } else { format!(" [{id}]") };
         let requests = requests.map_or("unknown".to_owned(), |count| format!("{at_least}{count}"));
         let route = if route.is_empty() { "the whole API" } else { route };
-        lines.push(format!("{verdict}  {route}: {message} (requests: {requests})"));
+        lines.push(format!("{verdict}  {route}: {message} (requests: {requests}){id}"));
     }
     lines.extend((*more > 0).then(|| format!("and {more} more")));
     lines.extend(incomplete_reason.iter().map(|reason| format!("the counts are incomplete: {reason}")));

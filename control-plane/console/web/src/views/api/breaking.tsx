@@ -32,7 +32,7 @@ export function BreakingChanges({ stage: { apiId, stageName, deploymentId } }: {
   return (
     <Card flush title={`Changes that can break clients of ${stageName}`}>
       <div role="list" aria-label="Breaking changes">
-        {shown.map((change) => <Row key={`${change.route} ${change.message}`} change={change} isComplete={!incompleteReason} />)}
+        {shown.map((change) => <Row key={change.id || `${change.route} ${change.message}`} change={change} isComplete={!incompleteReason} />)}
       </div>
       {shown.length < items.length && <div class="change"><Button onClick={() => setShowsAll(true)}>Show {plural(items.length - shown.length, "more breaking change")}</Button></div>}
       {more > 0 && <p class="change muted">{plural(more, "further change")} cannot be listed.</p>}
