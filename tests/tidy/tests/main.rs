@@ -7,3 +7,4 @@ mod layers;
 mod links;
 mod structure;
 mod variables;
+mod warnings;
