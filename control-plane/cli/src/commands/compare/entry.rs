@@ -25,10 +25,12 @@ const SEVERAL_RECORDS: &str = "the line has several records; set the stage's acc
 static TIMESTAMP: LazyLock<Regex> =
     LazyLock::new(|| regex(r"^[0-9]{4}-[0-9-]{5}T[0-9:.+Z-]+[ \t]+(?:[0-9a-f]{32} |[0-9a-z]{10}_[!-~]+ )?"));
 static REQUEST_LINE: LazyLock<Regex> = LazyLock::new(|| regex(r#""([A-Z]+) ([^"]+) HTTP/[0-9.]+" *([0-9]{3})?(.*)"#));
-/// Matches once in each record of AWS's CLF, CSV and XML formats.
+/// Matches once in each record of AWS's CLF, CSV and XML formats, even in a CLF record that is cut after its method.
 static RECORD_MARKER: LazyLock<Regex> = LazyLock::new(|| {
     let methods = METHODS.join("|");
-    regex(&format!(r#""[A-Z]+ [^"]+ HTTP/[0-9.]+"|,(?:{methods}),(?:[^,]+,){{1,3}}HTTP/|<request[ >]"#))
+    regex(&format!(
+        r#"\] "(?:{methods}) |"[A-Z]+ [^"]+ HTTP/[0-9.]+"|,(?:{methods}),(?:[^,]+,){{1,3}}HTTP/|<request[ >]"#
+    ))
 });
 /// AWS logs a missing value as `-`, even where the format has no quotes.
 static BARE_HYPHEN: LazyLock<Regex> = LazyLock::new(|| regex(r#""\s*:\s*-\s*([,}])"#));

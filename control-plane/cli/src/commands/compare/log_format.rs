@@ -79,6 +79,11 @@ impl LogFormat {
         self.interior.find_iter(line).skip(1).map(|found| found.start()).collect()
     }
 
+    /// Returns whether a line contains a record.
+    pub(super) fn occurs_in(&self, line: &str) -> bool {
+        self.interior.is_match(line)
+    }
+
     fn has_several_records(&self, text: &str) -> bool {
         self.marker.find_iter(text).nth(self.markers_per_record).is_some()
     }
@@ -129,8 +134,10 @@ impl<'a> Template<'a> {
         let variables: Vec<_> = names.map(|name| name.as_str()).collect();
         let mut patterns = Vec::new();
         for (index, literal) in literals.iter().enumerate() {
-            // Sluice removes the spaces after the commas of a CSV format.
-            patterns.push(regex::escape(literal).replace(", ", ", ?"));
+            // The reader removes the spaces between JSON tokens, and Sluice those after the commas of a CSV format.
+            let is_json = text.starts_with('{') && literal.contains(['"', '}']);
+            let optional = if is_json { " " } else { ", " };
+            patterns.push(regex::escape(literal).replace(optional, &format!("{optional}?")));
             let Some(name) = variables.get(index) else { break };
             patterns.push(match request_pattern(name) {
                 Some(pattern) if variables[..index].contains(name) => format!("(?:{pattern}|-)"),

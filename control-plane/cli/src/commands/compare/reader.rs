@@ -71,7 +71,7 @@ fn read_lines(
         let text = String::from_utf8_lossy(&bytes);
         // Concatenated files have a byte order mark each.
         let line = text.trim_start_matches('\u{feff}');
-        let is_logged = || parser.format.is_some_and(|format| format.parse(line, Ending::LineBreak).is_some());
+        let is_logged = || parser.format.is_some_and(|format| format.occurs_in(line));
         if bytes.len() > LINE_BYTES_MAX {
             if let Some(end) = parser.last_boundary(line).filter(|_| columns.is_none()) {
                 emit(position, parser.text(&line[..end], Ending::NextRecord));
