@@ -44,6 +44,8 @@ pub(super) struct Migration<'a> {
     pub(super) earlier_stages: Vec<Stage>,
     /// The IDs of the selected APIs that were copied without a record.
     pub(super) unrecorded_apis: BTreeSet<String>,
+    /// Whether the plan met a failure of AWS, and so may not know all objects.
+    pub(super) is_source_incomplete: bool,
     /// Whether a stage of this pass runs its functions in the cluster.
     pub(super) has_local_functions: bool,
     pub(super) report: Report,

@@ -22,11 +22,12 @@ use super::{
     records::Records,
     report::Report,
     rest_apis, route_apis,
-    stages::{CopiedStages, local_stages},
+    stages::{CopiedStages, has_complete_record, local_stages},
     target::{Mode, Target},
 };
 use crate::{
     client::{resource_kind::put, session::Session},
+    codes,
     commands::local::scratch::Scratch,
     error::{CliError, Exit},
     output::Output,
@@ -52,9 +53,13 @@ impl<'a> Run<'a> {
 
     pub(super) async fn apply(&self, session: &Session) -> Result<Report, CliError> {
         let target = Target::new(session, Mode::Plan);
-        let doubts = self.plan(&target, Report::default()).await?.records.into_doubts();
+        let plan = self.plan(&target, Report::default()).await?;
+        let failures = [codes::AWS_ERROR.name(), codes::AWS_UNREACHABLE.name()];
+        let is_source_incomplete = plan.report.diagnostics().iter().any(|one| failures.contains(&&*one.code));
+        let doubts = plan.records.into_doubts();
         let target = Target::new(session, Mode::Apply);
         let mut migration = self.start(&target).await?;
+        migration.is_source_incomplete = is_source_incomplete;
         let apis = survey(&mut migration).await?;
         for batch in doubts.chunks(BATCH_RECORDS) {
             migration.commit(Vec::new(), batch).await?;
@@ -157,6 +162,7 @@ impl<'a> Run<'a> {
             records: Records::read(target, status.level).await?,
             earlier_stages: Vec::new(),
             unrecorded_apis: BTreeSet::new(),
+            is_source_incomplete: false,
             has_local_functions: false,
             report: Report::default(),
         })
@@ -175,8 +181,7 @@ async fn survey(migration: &mut Migration<'_>) -> Result<SourceApis, CliError> {
     ids.extend(routed.iter().map(|api| text(api, "apiId")));
     for id in &ids {
         let stages = local_stages(migration.target, id).await?;
-        let is_recorded =
-            stages.iter().any(|one| migration.records.has(Kind::Stage, &format!("{id}/{}", one.stage_name)));
+        let is_recorded = stages.iter().any(|stage| has_complete_record(migration, stage));
         if !stages.is_empty() && !is_recorded {
             migration.unrecorded_apis.insert((*id).to_owned());
         }

@@ -33,6 +33,8 @@ const DEPENDENCY_WARNINGS: [&str; 3] = ["function-missing", "vpc-link-missing", 
 
 /// The start of the description of a copied deployment.
 const COPY_DESCRIPTION: &str = "Copy of AWS deployment";
+/// Marks the first record of an earlier copy, if the run could not read all that was copied with the stage.
+const INCOMPLETE: &str = "(incomplete)";
 /// Stands for the version of an API while a run imports its definition.
 pub(super) const IMPORTING: &str = "importing";
 
@@ -260,7 +262,19 @@ pub(super) async fn reconcile(
         item.fields.push("deploymentId".to_owned());
     }
     let source = with_native_settings(source, deployment, &local.clone().unwrap_or_default());
-    migration.reconcile(&subject, source, local.as_ref(), item)
+    let Some(mut update) = migration.reconcile(&subject, source, local.as_ref(), item)? else { return Ok(None) };
+    // The merge works on JSON, which lacks the level. Callers compare the result with the stored stage.
+    update.document.level = existing.map_or(0, |existing| existing.level);
+    if subject.is_part_of_unrecorded_copy && migration.is_source_incomplete {
+        update.record.digests[INCOMPLETE] = true.into();
+    }
+    Ok(Some(update))
+}
+
+/// Returns whether a stage has a record, as do the plans and domains that were copied with it.
+pub(super) fn has_complete_record(migration: &Migration<'_>, stage: &Stage) -> bool {
+    let digests = migration.records.digests(Kind::Stage, &format!("{}/{}", stage.api_id, stage.stage_name));
+    digests.is_object() && digests[INCOMPLETE].is_null()
 }
 
 /// Combines the settings from AWS with those that exist only in Sluice.
