@@ -126,6 +126,6 @@ impl Command {
 impl Selection {
     /// Returns the report of a migration to a new cluster.
     pub(crate) async fn check(&self, scratch: &Scratch, output: Output) -> Result<Report, CliError> {
-        Run::connect(self, &scratch.session, output).await?.trial(scratch).await
+        Run::connect(self, &scratch.session, output).await?.trial(scratch, None).await
     }
 }

@@ -95,7 +95,7 @@ impl<'a> Dependencies<'a> {
         }
         let functions: BTreeSet<_> = uris.iter().filter_map(|uri| FunctionRef::from_uri(uri)).collect();
         let functions: Vec<_> = functions.into_iter().filter(|one| unset_variable(one.arn).is_none()).collect();
-        if location::is_remote(migration, stage, existing).await? {
+        if location::is_remote(migration, stage, existing) {
             functions::remote::configure(migration, stage, &functions, item);
             if !functions.is_empty() && Protocol::from_api(self.settings) == Protocol::WebSocket {
                 let message = "functions on Lambda cannot reach this cluster's connections with their role's key";

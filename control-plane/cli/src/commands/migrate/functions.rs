@@ -31,6 +31,7 @@ use crate::{
 
 /// The tag with the ARN of the function that was copied.
 const SOURCE_TAG: &str = "sluice:migrated-from";
+const VERSION_CONFLICT: &str = "version-conflict";
 /// A resource policy that allows nothing.
 const EMPTY_POLICY: &str = r#"{"Statement":[]}"#;
 
@@ -116,7 +117,7 @@ impl<'a> FunctionRef<'a> {
 /// Copies a function unless this run already has, and returns whether the cluster has a function of that name.
 ///
 /// # Errors
-/// The name belongs to a function of another account or region, which the stage must not call instead.
+/// The name belongs to a function of another account or region, or the version to other code, which the stage must not call instead.
 pub(super) async fn copy(migration: &mut Migration<'_>, function: FunctionRef<'_>) -> Result<bool, CliError> {
     let (FunctionRef { name, arn, version, .. }, flags) = (function, migration.function_flags);
     let existing = match migration.target.find(Kind::Function, &[name]).await? {
@@ -155,6 +156,9 @@ pub(super) async fn copy(migration: &mut Migration<'_>, function: FunctionRef<'_
         migration.available.insert((Kind::Function, id), false);
         return Ok(false);
     }
+    if let Some(error) = result.as_ref().err().filter(|error| version.is_some() && error.code == VERSION_CONFLICT) {
+        return Err(error.clone());
+    }
     let is_copied = migration.record_shared((Kind::Function, &id), item, result)?;
     if is_copied {
         migration.function_arns.insert(name.to_owned(), arn.to_owned());
@@ -179,6 +183,7 @@ async fn copy_function(
     let mut subject = migration.subject(Kind::Function, function.name);
     subject.rules.overwrite |= migration.function_flags.replaced.iter().any(|name| name == function.name);
     if let Some(existing) = &existing {
+        reject_different_versions(&desired, existing)?;
         retain_local_state(&mut desired, existing, &mut subject);
     }
     desired.event_source_mappings.retain(|mapping| {
@@ -211,6 +216,26 @@ async fn copy_function(
     update.document = leveled(update.document);
     require_valid(sluice_model::check::function::check(&update.document).into_messages())?;
     migration.store(&subject, update, document::Kind::Function, item).await
+}
+
+/// Fails if both sides have published a version under one number. Versions are immutable, so even `--overwrite` cannot resolve this.
+fn reject_different_versions(desired: &Function, existing: &Function) -> Result<(), CliError> {
+    // The cluster's settings decide how layers and the VPC are copied, so those may differ between two copies of one version.
+    let contents = |version: &FunctionVersion| {
+        let FunctionVersion { code, environment, handler, runtime, timeout, memory_size, .. } = version.clone();
+        (code.map(|code| code.sha256), environment.unwrap_or_default(), handler, runtime, timeout, memory_size)
+    };
+    for (number, version) in &desired.versions {
+        if existing.versions.get(number).is_some_and(|local| contents(local) != contents(version)) {
+            let name = &existing.function_name;
+            let message = format!(
+                "version {number} of function {name} has other code or settings here than on AWS; publish a newer version on \
+                 AWS and use that, or delete this cluster's with `aws lambda delete-function --function-name {name}:{number}`"
+            );
+            return Err(CliError::new(Exit::Failed, VERSION_CONFLICT, message));
+        }
+    }
+    Ok(())
 }
 
 fn retain_local_state(desired: &mut Function, existing: &Function, subject: &mut Subject) {

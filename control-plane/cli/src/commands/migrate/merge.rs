@@ -15,11 +15,10 @@ use super::members::{take, text};
 pub(super) const UNKNOWN: &str = "?";
 const DIGEST_BYTES: usize = 12;
 /// The fields that the cluster sets.
-const GENERATED: [&str; 7] = [
+const GENERATED: [&str; 6] = [
     "createdDate",
     "lastDeploymentStatusMessage",
     "lastUpdatedDate",
-    "level",
     "previousDeploymentId",
     "previousVariables",
     "quotaOnUnavailable",
@@ -271,7 +270,8 @@ mod tests {
 
     #[test]
     fn the_stored_format_of_digests_is_stable() {
-        let digests = MergeRules::default().digests(&Value::Null, &json!({"level": 2, "variables": {"a": "secret"}}));
+        let digests =
+            MergeRules::default().digests(&Value::Null, &json!({"createdDate": 2, "variables": {"a": "secret"}}));
         assert_eq!(digests, json!({"variables": {"a": "wZgCZPwiOokK+ug8"}}));
     }
 }

@@ -21,6 +21,8 @@ use crate::{codes, error::CliError};
 pub(super) struct Migration<'a> {
     pub(super) aws: &'a AwsClient,
     pub(super) target: &'a Target,
+    /// The cluster whose stages decide where functions run. It differs from `target` in the trial of a dry run.
+    pub(super) cluster: &'a Target,
     /// The IDs given with `--api`; empty for all APIs.
     pub(super) selected_apis: &'a [String],
     /// Whether AWS's versions replace the changes that were made in the cluster.

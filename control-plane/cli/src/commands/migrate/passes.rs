@@ -55,7 +55,11 @@ impl<'a> Run<'a> {
         let target = Target::new(session, Mode::Plan);
         let plan = self.plan(&target, Report::default()).await?;
         let failures = [codes::AWS_ERROR.name(), codes::AWS_UNREACHABLE.name()];
-        let is_source_incomplete = plan.report.diagnostics().iter().any(|one| failures.contains(&&*one.code));
+        let is_source_incomplete = plan.report.diagnostics().iter().any(|one| {
+            // A denied list hides objects too. Other denials are often permanent, and hide none.
+            let is_listed = matches!(one.at.split(' ').next(), Some("ApiKey" | "DomainName" | "UsagePlan"));
+            failures.contains(&&*one.code) || (is_listed && one.code == codes::AWS_DENIED.name())
+        });
         let doubts = plan.records.into_doubts();
         let target = Target::new(session, Mode::Apply);
         let mut migration = self.start(&target).await?;
@@ -107,12 +111,12 @@ impl<'a> Run<'a> {
         }
         let data_nodes_in_vpc = Some(target.status().await?.data_nodes_in_vpc);
         scratch.set_account(Account { acme_issuer: None, data_nodes_in_vpc, ..account }).await?;
-        let trial = self.trial(scratch).await?;
+        let trial = self.trial(scratch, Some(&target)).await?;
         Ok(self.plan(&target, Report::after(trial)).await?.report)
     }
 
-    /// Returns the report of a migration to a new cluster.
-    pub(super) async fn trial(&self, scratch: &Scratch) -> Result<Report, CliError> {
+    /// Returns the report of a migration to a new cluster. With `--functions keep`, it places functions as `cluster` does.
+    pub(super) async fn trial(&self, scratch: &Scratch, cluster: Option<&Target>) -> Result<Report, CliError> {
         for id in &self.selection.local_web_acls {
             let default_action = Some(WafAction { allow: Some(Default::default()), ..WafAction::default() });
             let acl = WebAcl { id: id.clone(), name: id.clone(), default_action, ..WebAcl::default() };
@@ -120,6 +124,7 @@ impl<'a> Run<'a> {
         }
         let target = Target::trial(scratch);
         let mut migration = self.start(&target).await?;
+        migration.cluster = cluster.unwrap_or(&target);
         let apis = survey(&mut migration).await?;
         Box::pin(copy(&mut migration, apis)).await?;
         Ok(migration.report)
@@ -149,6 +154,7 @@ impl<'a> Run<'a> {
         Ok(Migration {
             aws: &self.aws,
             target,
+            cluster: target,
             selected_apis: apis,
             overwrite: self.overwrite,
             local_web_acls,
@@ -185,7 +191,7 @@ async fn survey(migration: &mut Migration<'_>) -> Result<SourceApis, CliError> {
         if !stages.is_empty() && !is_recorded {
             migration.unrecorded_apis.insert((*id).to_owned());
         }
-        migration.earlier_stages.extend(stages);
+        migration.earlier_stages.extend(local_stages(migration.cluster, id).await?);
     }
     // The copying of keys and plans reports these errors.
     let plans = inventory::list_plans(migration.aws).await.unwrap_or_default();

@@ -50,7 +50,8 @@ async fn copy_api(
         let mut stage_item = Item::new("Stage", &format!("{api_id}/{name}"), &format!("{}/{name}", current.api.name));
         let result = if is_automatic && is_blocked {
             Err(CliError::failed(
-                "copying this stage would also deploy to a stage that failed and has autoDeploy only here",
+                "copying this stage would also deploy to a stage that failed and has autoDeploy only here; correct \
+                 that stage's error first",
             ))
         } else {
             stages::copy_referenced(migration, &stage).await?;

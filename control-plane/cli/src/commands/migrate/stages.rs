@@ -138,7 +138,7 @@ pub(super) async fn local_stages(target: &Target, api_id: &str) -> Result<Vec<St
 /// Warns if a stage that could not be migrated still exists in the cluster with its old configuration.
 pub(super) async fn report_outdated(target: &Target, api_id: &str, name: &str, item: &mut Item) {
     if let Ok(Some(_)) = target.find(Kind::Stage, &[api_id, name]).await {
-        let hint = format!("to stop serving it, run `sluice stage delete {api_id} '{name}'`");
+        let hint = format!("correct the error; or, to stop serving it, run `sluice stage delete {api_id} '{name}'`");
         item.warn(codes::COPY_OUTDATED, "the earlier copy of this stage is still served", hint);
     }
 }
@@ -209,7 +209,7 @@ pub(super) fn check_settings(migration: &Migration<'_>, stage: &mut Stage, item:
         let id = id_from_arn(arn);
         if migration.is_available(Kind::WebAcl, id) != Some(true) {
             let message = format!(
-                "the stage is not copied, because its web ACL {arn} is not; change the web ACL on AWS, leave out a rule \
+                "the stage is not copied, because its web ACL {arn} is not; correct its error, leave out a rule \
                  with --omit-waf-rule NAME, or create a web ACL with the ID {id} in this cluster and pass --local-web-acl {id}"
             );
             return Err(CliError::new(Exit::Failed, "web-acl-not-copied", message));
@@ -265,6 +265,9 @@ pub(super) async fn reconcile(
     let Some(mut update) = migration.reconcile(&subject, source, local.as_ref(), item)? else { return Ok(None) };
     // The merge works on JSON, which lacks the level. Callers compare the result with the stored stage.
     update.document.level = existing.map_or(0, |existing| existing.level);
+    if update.document.canary_settings.is_some() {
+        item.retain(vec!["canarySettings".to_owned()]);
+    }
     if subject.is_part_of_unrecorded_copy && migration.is_source_incomplete {
         update.record.digests[INCOMPLETE] = true.into();
     }

@@ -30,7 +30,7 @@ pub(super) fn stages_of(plan: &UsagePlan) -> Stages {
     plan.api_stages.iter().map(|stage| format!("{}/{}", stage.api_id, stage.stage)).collect()
 }
 
-fn source_stages(plan: &Value) -> Stages {
+pub(super) fn source_stages(plan: &Value) -> Stages {
     let stages = plan["apiStages"].as_array().into_iter().flatten();
     stages.map(|stage| format!("{}/{}", text(stage, "apiId"), text(stage, "stage"))).collect()
 }
@@ -42,6 +42,10 @@ pub(super) struct Key {
 }
 
 impl Key {
+    pub(super) fn is_rotated(&self) -> bool {
+        !self.document.previous_values.is_empty()
+    }
+
     pub(super) fn access(&self) -> KeyAccess {
         KeyAccess { enabled: self.document.enabled != Some(false), plans: self.plans.clone() }
     }

@@ -7,7 +7,7 @@ use serde_json::{Value, json};
 use sluice_proto::model::{ApiKey, Kind};
 
 use super::{
-    inventory::{Inventory, Key, stages_of},
+    inventory::{Inventory, Key, source_stages, stages_of},
     revocations::{flag_digest, is_recorded, recorded_plans, value_digest},
     transition::Stages,
 };
@@ -76,14 +76,21 @@ pub(super) fn decide(
     let local = inventory.local_keys.get(local_id);
     let mut base = migration.records.digests(Kind::ApiKey, local_id);
     if local.is_none() && is_recorded(&base) {
-        item.warn(codes::LOCAL_CHANGE_RETAINED, "the key was deleted here, and stays deleted", "delete it on AWS too");
+        item.warn(
+            codes::LOCAL_CHANGE_RETAINED,
+            "the key's value was revoked here, so it is not copied",
+            "delete it on AWS too",
+        );
         return Ok(None);
     }
     let is_replacement = local_id != source.document.id;
-    if is_replacement && local.is_some_and(|key| !key.document.previous_values.is_empty()) {
-        let message =
-            format!("changed both on AWS and here: value; the key replaces {local_id}, which was rotated here");
-        return Err(CliError::new(Exit::Failed, CONFLICT, message));
+    let is_rotated = local.is_some_and(Key::is_rotated);
+    if is_replacement && is_rotated && base["value"] == value_digest(source.document.value()) {
+        let message = format!(
+            "the key has the value that a rotation of key {local_id} has replaced here; on AWS, replace it with a key that has \
+             the current value"
+        );
+        return Err(CliError::new(Exit::Failed, "value-rotated", message));
     }
     let was_recorded = is_recorded(&base);
     if local.is_some() && !was_recorded {
@@ -112,8 +119,9 @@ pub(super) fn decide(
     let mut records = vec![update.record];
     let mut rest = local.map(|key| key.document.clone()).unwrap_or_default();
     if is_replacement {
-        records.push(RecordUpdate::new(Kind::ApiKey, local_id, Value::Null));
-        item.warn(codes::KEY_REMOVED, format!("the key replaces {local_id}, which has the same value"), "");
+        // The record of a rotated key remains, because its first value is revoked.
+        records.extend((!is_rotated).then(|| RecordUpdate::new(Kind::ApiKey, local_id, Value::Null)));
+        item.warn(codes::KEY_REMOVED, format!("key {local_id} is deleted, because this key has its value on AWS"), "");
         update.effect = Effect::Created;
     }
     if update.effect == Effect::Created {
@@ -123,18 +131,24 @@ pub(super) fn decide(
     Ok(Some(KeyUpdate { key: update.document.into_key(rest), effect: update.effect, records }))
 }
 
-/// Fails if a key that was taken out of a plan here would regain one of its stages through a plan that it joined on AWS.
+/// Fails if a key that was taken out of a plan here would gain a stage through a plan that it joined on AWS.
+///
+/// Any stage counts, because the same run or an earlier one may have removed it from the plan that the key left.
 fn reject_readmission(inventory: &Inventory, source: &Key, local: &Key, base: &Value) -> Result<(), CliError> {
-    let stages = |plans: BTreeSet<String>| -> Stages {
-        plans.iter().filter_map(|id| inventory.local_plans.get(id)).flat_map(stages_of).collect()
-    };
     let mut recorded = recorded_plans(base);
     recorded.retain(|id| base["plans"][id] != UNKNOWN);
-    let withdrawn = &stages(&recorded - &local.plans) - &stages(local.plans.clone());
-    let granted = stages(&source.plans - &recorded);
-    let Some(stage) = withdrawn.intersection(&granted).next() else { return Ok(()) };
+    let exists = |id: &String| inventory.local_plans.contains_key(id) || inventory.source_plans.contains_key(id);
+    if !recorded.difference(&local.plans).any(exists) {
+        return Ok(());
+    }
+    let mut joined: BTreeSet<String> = &(&source.plans - &recorded) - &local.plans;
+    joined.retain(|id| inventory.local_plans.contains_key(id));
+    let granted: Stages = joined.iter().flat_map(|id| source_stages(&inventory.source_plans[id])).collect();
+    let own_plans = local.plans.iter().filter_map(|id| inventory.local_plans.get(id));
+    let reached: Stages = own_plans.flat_map(stages_of).collect();
+    let Some(stage) = granted.difference(&reached).next() else { return Ok(()) };
     let message = format!(
-        "changed both on AWS and here: plans; the key lost its plan for stage {stage} here, and has another on AWS; make both \
+        "changed both on AWS and here: plans; the key left a plan here, and joined one for stage {stage} on AWS; make both \
          sides equal, or pass --overwrite to let AWS win"
     );
     Err(CliError::new(Exit::Failed, CONFLICT, message))

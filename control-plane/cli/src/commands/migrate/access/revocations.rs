@@ -5,7 +5,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use serde_json::{Value, json};
 use sluice_proto::model::{ApiKey, Kind, document};
 
-use super::inventory::{Inventory, Objects};
+use super::inventory::{Inventory, Key, Objects};
 use crate::{
     codes,
     commands::migrate::{
@@ -69,7 +69,9 @@ pub(super) async fn remove_deleted(
         };
         let mut item = Item::new("ApiKey", &id, &local.document.name);
         let mut value = Ok(digests["value"].clone());
-        if !is_recorded(&digests) && !new_by_value.is_empty() {
+        // After a rotation here, AWS may have been given the new value.
+        let may_have_new_value = local.is_rotated() && !new_by_value.contains_key(&digests["value"].to_string());
+        if (may_have_new_value || !is_recorded(&digests)) && !new_by_value.is_empty() {
             value = migration.target.key_value(&id).await.map(|value| value_digest(&value));
         }
         if let Some(new_id) = value.as_ref().ok().and_then(|value| new_by_value.get(&value.to_string())) {
@@ -85,11 +87,11 @@ pub(super) async fn remove_deleted(
             continue;
         }
         let result = match value {
-            Ok(_) => remove(migration, inventory, &digests, &mut item).await,
-            Err(error) => {
+            Err(error) if !is_recorded(&digests) => {
                 let message = format!("AWS lacks this key, but a new key may have its value: {}", error.message);
                 Err(CliError { message, ..error })
             }
+            _ => remove(migration, inventory, &digests, &mut item).await,
         };
         migration.report.record(item, result)?;
     }
@@ -108,6 +110,13 @@ fn note_unrecorded_keys(migration: &Migration<'_>, inventory: &Inventory, keys: 
     }
 }
 
+/// Returns whether this cluster has ended the access of the value that was copied.
+fn is_revoked_here(key: &Key, digests: &Value) -> bool {
+    let is_disabled = !key.access().enabled && digests["enabled"] == flag_digest(true);
+    let has_lost_all_plans = key.plans.is_empty() && !recorded_plans(digests).is_empty();
+    is_disabled || has_lost_all_plans || key.is_rotated() || key.document.expires_date.is_some()
+}
+
 /// Deletes a copied key. A key of unknown origin only leaves the copied plans.
 async fn remove(
     migration: &Migration<'_>,
@@ -123,7 +132,9 @@ async fn remove(
     let plans = if is_copy { key.plans.clone() } else { &key.plans & &recorded_plans(digests) };
     let mut operations: Vec<_> = plans.iter().map(|plan| deletion(Kind::UsagePlanKey, &[plan, &id])).collect();
     operations.extend(is_copy.then(|| deletion(Kind::ApiKey, &[&id])));
-    let record = RecordUpdate::new(Kind::ApiKey, &id, Value::Null);
+    // The record of a value that was revoked here remains, so that a later key of AWS cannot bring the value back.
+    let remains = is_copy && is_revoked_here(key, digests);
+    let record = RecordUpdate::new(Kind::ApiKey, &id, if remains { digests.clone() } else { Value::Null });
     migration.commit(operations, &[record]).await?;
     if is_copy {
         item.fields.push("(deleted)".to_owned());

@@ -5,7 +5,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use sluice_model::day::{self, day_of_ms, quota_on};
 use sluice_proto::{
     admin::GrantUsageRequest,
-    model::{QuotaSettings, UsagePlan},
+    model::{Kind, QuotaSettings, UsagePlan, document},
 };
 
 use super::inventory::Inventory;
@@ -50,6 +50,12 @@ async fn copy_plan(
     let source_quota = source_quota.filter(|source| source.from_day == quota.from_day);
     let target = migration.target;
     let first_day = day::text(quota.from_day);
+    // In a plan, the cluster still reports remainders by its old limit.
+    let stored_limit = match target.find(Kind::UsagePlan, &[&plan.id]).await? {
+        Some(document::Kind::UsagePlan(stored)) => stored.quota.map(|settings| settings.limit().unsigned_abs()),
+        _ => None,
+    };
+    let with_limit = |left: u64, old_limit: u64| left.saturating_add(quota.limit).saturating_sub(old_limit);
     let mut plan_item = Item::new(KIND, &format!("{}/*", plan.id), &plan.name);
     let read = async {
         Ok::<_, CliError>((read(migration, &plan.id, &first_day, today).await?, target.usage(&plan.id).await?))
@@ -71,10 +77,11 @@ async fn copy_plan(
         let used = imported_used.iter().copied().fold(0, u64::saturating_add);
         // The quota may have been changed here. AWS's remainder must not undo that, but has the extensions granted there.
         let remaining = match &source_quota {
-            Some(source) => left_on_aws.saturating_add(quota.limit).saturating_sub(source.limit),
+            Some(source) => with_limit(left_on_aws, source.limit),
             None => quota.limit.saturating_sub(used),
         };
         let existing = local.get(&key_id).and_then(|line| line.imported_used.zip(line.imported_left));
+        let existing = existing.map(|(used, left)| (used, with_limit(left, stored_limit.unwrap_or(quota.limit))));
         if existing.is_none() && (used, remaining) == (0, quota.limit) {
             continue;
         }

@@ -10,7 +10,7 @@ use super::{FunctionMode, FunctionRef};
 use crate::{
     client::resource_kind::put,
     codes,
-    commands::migrate::{migration::Migration, stages::local_stages, target::Target},
+    commands::migrate::{migration::Migration, target::Target},
     error::{CliError, Exit},
 };
 
@@ -22,23 +22,23 @@ const POLL_INTERVAL: Duration = Duration::from_secs(1);
 
 /// Returns whether `stage` is to invoke its functions on Lambda. With `keep`, a new stage follows the stages that were copied
 /// before it, and gets their credential.
-pub(in crate::commands::migrate) async fn is_remote(
+pub(in crate::commands::migrate) fn is_remote(
     migration: &Migration<'_>,
     stage: &mut Stage,
     existing: Option<&Stage>,
-) -> Result<bool, CliError> {
+) -> bool {
     match migration.function_flags.mode {
-        FunctionMode::Copy => return Ok(false),
-        FunctionMode::Remote => return Ok(true),
-        FunctionMode::Keep if existing.is_some() => return Ok(stage.lambda_credential.is_some()),
+        FunctionMode::Copy => return false,
+        FunctionMode::Remote => return true,
+        FunctionMode::Keep if existing.is_some() => return stage.lambda_credential.is_some(),
         FunctionMode::Keep => {}
     }
-    let mut others = local_stages(migration.target, &stage.api_id).await?;
-    if others.is_empty() {
-        others.clone_from(&migration.earlier_stages);
-    }
-    stage.lambda_credential = others.iter().find_map(|other| other.lambda_credential.clone());
-    Ok(others.is_empty() || stage.lambda_credential.is_some())
+    // In a trial, the closest stage is the same one in the real cluster.
+    let closeness = |other: &Stage| (other.api_id == stage.api_id).then(|| other.stage_name == stage.stage_name);
+    let Some(closest) = migration.earlier_stages.iter().map(closeness).max() else { return true };
+    let mut models = migration.earlier_stages.iter().filter(|other| closeness(other) == closest);
+    stage.lambda_credential = models.find_map(|other| other.lambda_credential.clone());
+    stage.lambda_credential.is_some()
 }
 
 /// Fails unless the serving stage `existing` would still work as `desired`, with the cluster's copies of its `functions`.
