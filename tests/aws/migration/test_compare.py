@@ -212,8 +212,8 @@ def test_a_thousand_equal_requests_have_no_difference(compare, server):
         "GET /planted/{id}": ("not exercised", 0),
         "GET /status/{id}": ("not exercised", 0),
     }
-    # IDs and times need no repetition. One more request has no credentials.
-    assert [path.split("/")[1] for method, path, *_ in server.seen if method == "HEAD"] == ["old", "new", "old"] * 51
+    # IDs and times need one repetition, to show that they vary on Sluice too. One more request has no credentials.
+    assert [path.split("/")[1] for method, path, *_ in server.seen if method == "HEAD"] == ["old", "new", "old", "new", "old"] * 51
 
 
 def test_each_planted_difference_is_found(compare):
@@ -332,7 +332,7 @@ def test_only_urls_of_the_stage_are_used(compare, cluster, server, rest):
     posts = [{"method": "POST", "url": url, "postData": {"text": "password"}} for url in foreign]
     own = [{"url": f"https://{domain.upper()}:443/prod/pets/a"}, {"url": f"{server.url}/old/pets/b"}]
     report = compare(json.dumps(har(*posts, *own)), "--send", "POST")
-    assert (sorted(sent(server, "new")), len(server.seen)) == (["GET /pets/a", "GET /pets/b"], 9)
+    assert (sorted(sent(server, "new")), len(server.seen)) == (["GET /pets/a", "GET /pets/b"], 15)
     assert (sum(report["skippedHosts"].values()), report["skippedHosts"]["login.example.org"]) == (4, 1)
     text = compare(foreign, status=8, output="table")
     assert ("login.example.org (1x)" in text, "name its host with --host" in text, "secret" in text, server.seen) == (True, True, False, [])
@@ -403,7 +403,7 @@ def test_requests_are_sampled_and_paced(compare, server):
     start = time.monotonic()
     report = compare([f"/pets/x{n % 50}" for n in range(500)] + ["/pets"], "--samples", "2", "--rate", "16/s")
     assert time.monotonic() - start > 0.5
-    assert (report["requests"], len(server.seen)) == (501, 15)
+    assert (report["requests"], len(server.seen)) == (501, 25)
 
 
 def test_an_error_is_not_a_difference(cluster, server):

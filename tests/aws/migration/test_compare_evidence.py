@@ -91,6 +91,23 @@ def test_a_greedy_route_is_sampled_by_traffic_and_shape(compare):
     assert (route["different"], route["equal"], route["coverage"]) == (6, 14, 100)
 
 
+@slow
+@pytest.mark.parametrize(("common", "rare"), [("/export?id={}&format=json", "/export?id=1&format=csv"), ("/files/{}", "/files/1%202")])
+def test_query_words_and_escapes_are_part_of_a_shape(compare, common, rare):
+    compare([common.format(n) for n in range(40)] * 2 + [rare], lambda request: Reply(body=request.is_old and request.target == rare), status=1)
+
+
+@slow
+def test_a_rare_wrong_value_is_not_noise(compare):
+    route = compare(["/a"], lambda request: Reply(body={"owner": "ann" if request.is_old or request.count % 7 else "bob"}), status=8)
+    assert (route["noise"], "$.owner" in "".join(route["inconclusive"])) == ({}, True)
+
+
+@slow
+def test_short_random_keys_are_noise(compare):
+    assert compare(["/a"], lambda _: Reply(body={token(): 1}))["result"] == "equal"
+
+
 def test_coverage_counts_only_evidence_and_fails_only_on_request(compare):
     def respond(request):
         return Reply({"/gone": 404, "/broken": 500}.get(request.target, 200))
@@ -216,6 +233,8 @@ NOISY = {
     "expiry": (lambda _: int((time.time() + 3600) * 1000), lambda _: int((time.time() + 7200) * 1000)),
     "views": (lambda count: 1000 + count, lambda _: 0),
     "restarted": (lambda count: 1000 + count, lambda count: count),
+    "cached": (lambda count: 1000 + count, lambda _: 1000),
+    "id": (lambda _: str(uuid.uuid4()), lambda _: "3f2b8c1e-7a4d-4e9b-8c5f-1d2e3a4b5c6d"),
     "token": (lambda _: token(), lambda _: "undefined"),
     "letters": (lambda _: token(9, string.ascii_lowercase), lambda _: "undefined"),
     "file": (lambda _: f"https://files.example.com/{uuid.uuid4()}.pdf", lambda _: f"https://files.example.com/{uuid.uuid4()}.html"),

@@ -156,8 +156,17 @@ impl Walk<'_> {
             self.result.noise.extend((self.reported == before).then(|| without_indexes(&location)));
         }
         let separator = if location == HEADER { ' ' } else { '.' };
+        let keys_vary = objects.old.iter().any(|old| old.keys().any(|key| !objects.old[0].contains_key(key)));
         for key in named {
-            self.value(&format!("{location}{separator}{key}"), &objects.map(|object| object.get(key)));
+            let location = format!("{location}{separator}{key}");
+            let fields = objects.map(|object| object.get(key));
+            // If the old gateway generates keys, it will never return the one that Sluice generated.
+            let is_generated = keys_vary && fields.new.len() > 1 && fields.iter().flatten().count() == 1;
+            if is_generated {
+                self.record(&location, &fields, None);
+            } else {
+                self.value(&location, &fields);
+            }
         }
         // Each varying key may be absent, but not all of them.
         let is_emptied = objects.new.iter().all(|new| new.is_empty()) && objects.old.iter().all(|old| !old.is_empty());
@@ -219,7 +228,9 @@ impl Walk<'_> {
         let words = texts.map(|text| words(text));
         let counts = words.map(|words| words.len() as f64);
         let lacks_feature = || texts.map(|text| text_features(location, text)).lacks_feature();
-        let deviation = if is_constant(&texts.old) {
+        let deviation = if values.is_frozen() {
+            values.unanimous(true)
+        } else if is_constant(&texts.old) {
             texts.unknown_values()
         } else if counts.are_equal() {
             let deviations = (0..words.old[0].len()).filter_map(|index| {

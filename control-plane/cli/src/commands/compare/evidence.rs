@@ -4,7 +4,7 @@ use std::collections::BTreeSet;
 
 /// A deviation is confirmed if equal gateways would show it with a lower probability. One that always occurs takes 12 rounds.
 const CHANCE_MAX: f64 = 2e-7;
-/// A deviation is dismissed if at most one in this many of Sluice's responses has it.
+/// A deviation is rare if at most one in this many of Sluice's responses has it.
 const RARE: usize = 4;
 
 /// One value for each response to the same request.
@@ -56,12 +56,17 @@ impl<T: PartialEq> Sides<T> {
         self.iter().skip(1).all(|value| *value == self.old[0])
     }
 
-    /// Finds Sluice's values that the old gateway never returned, unless they are rare.
+    /// Finds Sluice's values that the old gateway never returned.
     pub(super) fn unknown_values(&self) -> Option<Deviation> {
         let example = self.new.iter().position(|value| !self.old.contains(value))?;
         let count = self.new.iter().filter(|value| !self.old.contains(value)).count();
-        let new = self.new.len();
-        (count * RARE > new).then_some(Deviation { count, example, old: self.old.len(), new })
+        Some(Deviation { count, example, old: self.old.len(), new: self.new.len() })
+    }
+
+    /// Returns whether Sluice always returns one value while most old values are distinct, as if only Sluice had a cache.
+    pub(super) fn is_frozen(&self) -> bool {
+        let distinct = self.old.iter().enumerate().filter(|(index, value)| !self.old[..*index].contains(value)).count();
+        is_constant(&self.new) && distinct > 1 && 4 * distinct >= 3 * self.old.len()
     }
 
     /// Returns whether Sluice always returns one value, which the old gateway never does.
@@ -95,6 +100,10 @@ pub(super) struct Deviation {
 impl Deviation {
     pub(super) fn is_unanimous(self) -> bool {
         self.count == self.new
+    }
+
+    pub(super) fn is_rare(self) -> bool {
+        self.count * RARE <= self.new
     }
 
     /// Applies Fisher's exact test: how likely is it that all the deviating responses fall on Sluice's side?

@@ -129,10 +129,8 @@ pub(super) fn generated_words_differ(words: &Sides<&str>) -> bool {
     {
         return numbers_differ(&quantities.map(|(number, _)| *number));
     }
-    // A short word can be a placeholder such as `undefined`, which only a second response reveals.
-    let is_placeholder = !is_id(words.new[0]) && words.is_stuck();
     let lengths = words.map(|word| word.len() as f64);
-    is_placeholder || numbers_differ(&lengths) || words.map(|word| form(word)).lacks_feature()
+    words.is_stuck() || numbers_differ(&lengths) || words.map(|word| form(word)).lacks_feature()
 }
 
 /// Returns whether two words look like IDs for the same kind of object.

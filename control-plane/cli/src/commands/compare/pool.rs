@@ -48,7 +48,7 @@ fn hash(value: impl Hash) -> u64 {
 /// Identifies the requests that probably reach the same endpoint of a backend.
 #[derive(Clone, Copy, PartialEq, Eq, Hash)]
 pub(super) struct Shape {
-    /// The hash of the method, the path without its variables, and the names in the query.
+    /// The hash of the method, the path without its variables, and the query without its IDs.
     endpoint: u64,
     /// The hash of the depth and the first directory. Names such as `/users/ann` look like endpoints, but share a family.
     family: u64,
@@ -64,19 +64,21 @@ impl Shape {
             let is_extension = |end: &str| end.len() <= 4 && end.starts_with(char::is_alphabetic);
             let (stem, extension) =
                 segment.rsplit_once('.').filter(|(_, end)| is_extension(end)).unwrap_or((segment, ""));
-            match (looks_like_id(stem), is_variable) {
-                (true, true) => ("{id}", ""),
-                (false, true) => ("{name}", ""),
-                (true, false) => ("{id}", extension),
-                (false, false) => (stem, extension),
-            }
+            let class = if is_variable && !looks_like_id(stem) { "{name}" } else { without_id(stem) };
+            // Gateways can differ in how they decode a path.
+            (class, extension, segment.contains('%'))
         });
         let segments: Vec<_> = segments.collect();
-        let names = query.split('&').filter_map(|pair| pair.split('=').next());
-        let names: BTreeSet<_> = names.map(|name| if looks_like_id(name) { "{id}" } else { name }).collect();
+        // A value such as `format=csv` can select an endpoint.
+        let pairs = query.split('&').map(|pair| pair.split_once('=').unwrap_or((pair, "")));
+        let pairs: BTreeSet<_> = pairs.map(|(name, value)| (without_id(name), without_id(value))).collect();
         let directory = segments.get(1).filter(|_| segments.len() > 2);
-        Self { endpoint: hash((&sample.method, &segments, names)), family: hash((segments.len(), directory)) }
+        Self { endpoint: hash((&sample.method, &segments, pairs)), family: hash((segments.len(), directory)) }
     }
+}
+
+fn without_id(word: &str) -> &str {
+    if looks_like_id(word) { "{id}" } else { word }
 }
 
 /// Distinguishes `7` and `ord-1234` from `v2` and `oauth2`.

@@ -292,7 +292,10 @@ impl Report {
             format!("  {}: {}", route.route, route.noise.keys().cloned().chain(more).collect::<Vec<_>>().join(", "))
         });
         let sections: [(String, Vec<String>); 5] = [
-            ("Excused as noise".to_owned(), noise.collect()),
+            (
+                "Excused as noise (varies on the old gateway, or is a time, ID or gateway address)".to_owned(),
+                noise.collect(),
+            ),
             ("Skipped URLs of other hosts or base paths (see --host)".to_owned(), hosts.collect()),
             (
                 "Not evidence".to_owned(),

@@ -114,7 +114,8 @@ impl Trial {
             let difference = status_difference(&old[0], &new[deviation.example]);
             if self.confirms_status(deviation) {
                 confirmed.push(difference);
-            } else {
+            } else if !deviation.is_rare() {
+                // A rare status needs no more rounds, because `instability` reports it.
                 doubtful.push((difference, deviation));
             }
         }
