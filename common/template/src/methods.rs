@@ -11,11 +11,13 @@ mod map;
 mod pattern;
 mod statics;
 mod text;
+mod unsupported;
 mod utf16;
 mod util;
 mod xml;
 
 use pattern::Pattern;
+pub(crate) use unsupported::is_unsupported;
 
 use crate::{
     json_path::JsonPath,

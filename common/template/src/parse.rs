@@ -40,6 +40,8 @@ pub(crate) struct SymbolTable {
     pub(crate) counts: bool,
     /// The first call that throws because of a constant argument, with a description.
     pub(crate) failing_call: Option<(SourceOffset, String)>,
+    /// The first call of a Java method that is not implemented, with a description.
+    pub(crate) unsupported_call: Option<(SourceOffset, String)>,
     /// The names of defined macros. They affect only how escaped directives print.
     macros: Vec<String>,
 }
@@ -47,7 +49,14 @@ pub(crate) struct SymbolTable {
 impl SymbolTable {
     pub(crate) fn new() -> Self {
         let slots = NAMES.iter().enumerate().map(|(slot, name)| ((*name).to_owned(), slot)).collect();
-        Self { slots, blocks: Vec::new(), counts: false, failing_call: None, macros: Vec::new() }
+        Self {
+            slots,
+            blocks: Vec::new(),
+            counts: false,
+            failing_call: None,
+            unsupported_call: None,
+            macros: Vec::new(),
+        }
     }
 
     /// Returns the number of variables.

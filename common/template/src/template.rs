@@ -22,6 +22,7 @@ pub struct Template {
     /// that name freely.
     method: Option<Slot>,
     failing_call: Option<Box<TemplateDiagnostic>>,
+    unsupported_call: Option<Box<TemplateDiagnostic>>,
 }
 
 /// An error at a position in a template's source.
@@ -76,9 +77,17 @@ impl Template {
             Ok(nodes) => {
                 let (slots, counts) = (shared.slots(), shared.counts);
                 let method = shared.find_slot("method").filter(|_| text.contains("method.request"));
-                let failing_call =
-                    shared.failing_call.map(|(place, message)| Box::new(TemplateDiagnostic::at(text, place, message)));
-                Ok(Self { text: text.into(), nodes, blocks: shared.blocks.into(), slots, counts, method, failing_call })
+                let locate = |(place, message)| Box::new(TemplateDiagnostic::at(text, place, message));
+                Ok(Self {
+                    text: text.into(),
+                    nodes,
+                    blocks: shared.blocks.into(),
+                    slots,
+                    counts,
+                    method,
+                    failing_call: shared.failing_call.map(locate),
+                    unsupported_call: shared.unsupported_call.map(locate),
+                })
             }
             Err(wrong) => Err(vec![TemplateDiagnostic::at(text, wrong.place, wrong.message)]),
         }
@@ -87,6 +96,11 @@ impl Template {
     /// Returns the first call whose constant format, pattern or JSON path is invalid or unsupported. A render that reaches it fails.
     pub fn failing_call(&self) -> Option<&TemplateDiagnostic> {
         self.failing_call.as_deref()
+    }
+
+    /// Returns the first call of a Java method that is not implemented. Such a call evaluates to null.
+    pub fn unsupported_call(&self) -> Option<&TemplateDiagnostic> {
+        self.unsupported_call.as_deref()
     }
 
     /// Renders the template, and stores its request and response overrides in `exchange.overrides`.

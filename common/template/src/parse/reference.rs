@@ -2,7 +2,7 @@
 
 use super::{Parser, SyntaxError, token::Kind};
 use crate::{
-    methods::CompiledArgument,
+    methods::{CompiledArgument, is_unsupported},
     program::{CONTEXT, Call, Expression, OutputReference, Reference, Step},
 };
 
@@ -133,6 +133,10 @@ impl Parser<'_> {
         self.take(Kind::ArgumentsClose)?;
         let place = self.place(self.tokens[name].at);
         let method = self.image(name);
+        if self.guesses == 0 && self.shared.unsupported_call.is_none() && is_unsupported(method, arguments.len()) {
+            let message = format!("this call of Java's `{method}` is not supported, so its value is empty");
+            self.shared.unsupported_call = Some((place, message));
+        }
         let prepared = CompiledArgument::new(method, &arguments).unwrap_or_else(|reason| {
             if self.guesses == 0 && self.shared.failing_call.is_none() {
                 self.shared.failing_call = Some((place, format!("this call of `{method}` always fails: {reason}")));

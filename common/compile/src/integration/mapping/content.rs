@@ -30,9 +30,13 @@ impl MappingTemplate {
         }
         match Template::parse(text) {
             Ok(template) => {
-                if let Some(call) = template.failing_call() {
+                let calls = [
+                    (template.failing_call(), "change the call's first argument; requests that reach the call get 500"),
+                    (template.unsupported_call(), "compute the value with other methods, or in the backend"),
+                ];
+                for (call, hint) in calls {
+                    let Some(call) = call else { continue };
                     let message = format!("line {}, column {}: {}", call.line, call.column, call.message);
-                    let hint = "change the call's first argument; requests that reach the call get 500";
                     problems.push(Diagnostic::warning(codes::TEMPLATE_CALL_FAILS, at, message).hint(hint));
                 }
                 Some(Self::Rendered(Box::new(template)))
