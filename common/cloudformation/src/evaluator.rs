@@ -11,7 +11,7 @@ use sluice_openapi::source::intrinsics::{Function, Scope, is_parameter_name};
 
 use crate::{
     document::{WEIGHT_MAX, children, entries, failure, text, too_large, weight},
-    functions::{FUNCTIONS, flag, items},
+    functions::{FUNCTIONS, flag, items, unsupported_message},
     marks::{Mark, Sensitivity, has_secret_reference},
     order,
     parameters::Inputs,
@@ -260,7 +260,7 @@ impl<'a> Evaluator<'a> {
                 Ok(output) => self.stack_output(output),
                 Err(usage) => self.invalid(name, usage),
             },
-            _ => self.fail("intrinsic-unsupported", format!("the function `{name}` is not supported here")),
+            _ => self.fail("intrinsic-unsupported", unsupported_message(name, &argument)),
         };
         Some(self.counted(result))
     }

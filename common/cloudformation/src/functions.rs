@@ -73,3 +73,12 @@ fn cidr(argument: &Value) -> Option<Value> {
     let subnets: Vec<_> = subnets.take(count).map(|subnet| subnet.to_string()).collect();
     (subnets.len() == count).then(|| subnets.into())
 }
+
+/// Describes an unsupported function. YAML reads an unquoted password that starts with `!` as a call without an argument, so the
+/// name of such a call is omitted.
+pub(crate) fn unsupported_message(name: &str, argument: &Value) -> String {
+    if argument.is_null() || argument == "" {
+        return "this function is not supported; a YAML value that starts with `!` needs quotes".to_owned();
+    }
+    format!("the function `{name}` is not supported here")
+}

@@ -11,7 +11,7 @@ use sluice_openapi::source::intrinsics::{Function, Scope, is_parameter_name};
 use crate::{
     document::{children, entries, failure, one_or_many, transforms, unless_errors},
     evaluator::{conditions_in, function_in},
-    functions::FUNCTIONS,
+    functions::{FUNCTIONS, unsupported_message},
     order,
     parameters::{Inputs, parameters},
     sections,
@@ -161,7 +161,7 @@ impl Checker<'_> {
         let function = Function::from_name(name);
         let mut others = FUNCTIONS.iter().map(|(known, ..)| *known).chain(OTHER_FUNCTIONS.split(' '));
         if function.is_none() && !others.any(|known| known == name) {
-            return self.fail("intrinsic-unsupported", format!("the function `{name}` is not supported here"));
+            return self.fail("intrinsic-unsupported", unsupported_message(name, argument));
         }
         if keys > 1 {
             return self.fail("intrinsic-invalid", format!("`{name}` must be the only key of its mapping"));

@@ -127,6 +127,14 @@ fn all_missing_names_are_listed_in_one_error() {
 }
 
 #[test]
+fn a_tag_without_an_argument_is_not_quoted_because_it_may_be_a_password() {
+    let errors = resolve("x-field:\n- !Empty\n").unwrap_err();
+    let [error] = errors.as_slice() else { panic!("{errors:?}") };
+    assert_eq!((&*error.code, error.at.as_str()), ("intrinsic-unsupported", "x-field[0]"));
+    assert!(!error.message.contains("Empty"), "{}", error.message);
+}
+
+#[test]
 fn other_tags_and_functions_are_errors_with_name_and_path() {
     for (value, code, name) in [
         ("!If [A, b, c]", "intrinsic-unsupported", "!If"),
@@ -134,7 +142,6 @@ fn other_tags_and_functions_are_errors_with_name_and_path() {
         ("!include other.yaml", "intrinsic-unsupported", "!include"),
         ("!Custom {a: 1}", "intrinsic-unsupported", "!Custom"),
         ("!!set {a}", "intrinsic-unsupported", "!!set"),
-        ("!Empty", "intrinsic-unsupported", "!Empty"),
         ("{'Fn::FindInMap': [a, b, c]}", "intrinsic-unsupported", "Fn::FindInMap"),
         ("{other: 1, 'Fn::Transform': {Name: x}}", "intrinsic-unsupported", "Fn::Transform"),
         ("{other: 1, 'Fn::Sub': x}", "intrinsic-invalid", "Fn::Sub"),

@@ -76,13 +76,15 @@ impl Resolver<'_> {
             let kind = if name.starts_with('!') { "YAML tag" } else { "CloudFormation function" };
             let hint = "replace it with its result; only Ref, Fn::Sub, Fn::GetAtt and Fn::Join are supported, with \
                         values from --parameter";
-            // YAML reads an unquoted password that starts with `!` as a tag. Real tags are words.
+            // YAML reads an unquoted password that starts with `!` as a tag. Real tags are words, and have an argument.
+            let has_argument =
+                !matches!(argument.content(), Content::Scalar(scalar) if scalar.text.is_empty() || scalar.text == "~");
             let is_word = name
                 .trim_start_matches('!')
                 .trim_end_matches("64")
                 .chars()
                 .all(|one| one.is_ascii_alphabetic() || ":_-".contains(one));
-            let message = if is_word || !name.starts_with('!') {
+            let message = if (is_word && has_argument) || !name.starts_with('!') {
                 format!("the {kind} `{}` is not supported", excerpt(name))
             } else {
                 "this YAML tag is not supported; a value that starts with `!` needs quotes".to_owned()
