@@ -207,7 +207,9 @@ impl Object {
 
     /// Warns about one unknown field.
     pub(crate) fn warn(&self, node: &Node<'_>, field: &str) {
-        let code = ignored_code(field);
+        let restricts_endpoint = self.name == ENDPOINT_CONFIGURATION.name
+            && nearest(field, ["types", "vpcEndpointIds", "disableExecuteApiEndpoint"]).is_some();
+        let code = if restricts_endpoint { codes::PROTECTION_IGNORED } else { ignored_code(field) };
         node.document.problems.warn_of_one(code, || {
             let (message, hint) = self.described(field, node.document.dialect);
             Diagnostic::warning(code, node.at_field(field), message).hint(hint)
@@ -237,7 +239,7 @@ impl Object {
 pub(crate) fn ignored_code(field: &str) -> Code {
     let (restriction, harmless) = if is_extension(field) {
         let name = field.get(OF_AWS.len()..).unwrap_or_default();
-        (nearest(name, ["auth", "authorizer", "policy"]), codes::EXTENSION_IGNORED)
+        (nearest(name, ["auth", "authorizer", "endpoint-configuration", "policy"]), codes::EXTENSION_IGNORED)
     } else {
         (nearest(field, ["security"]), codes::FIELD_IGNORED)
     };

@@ -20,6 +20,8 @@ sluice_model::declare_codes! {
 
     // `check`
     CLOUDFRONT_HEADER_REQUIRED = "cloudfront-header-required": RequestsFail, Source;
+    ENDPOINT_NOT_PRIVATE = "endpoint-not-private": ProtectionLost, Source;
+    ENDPOINT_TYPE_UNKNOWN = "endpoint-type-unknown": Unknown, Source;
     ROUTE_FAILS = "route-fails": RequestsFail, Source;
 
     // `migrate`: APIs and stages

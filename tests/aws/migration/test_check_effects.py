@@ -56,7 +56,26 @@ COMMON_HARM = {
 BY_COUNTRY = {"type": "request", "authorizerUri": function_uri("auth"), "identitySource": "method.request.header.CloudFront-Viewer-Country"}
 ONLY_ERRORS = {"httpMethod": "POST", "responses": {"5\\d\\d": {"statusCode": "502"}}}
 MANY_WARNINGS = {f"/p{n}": {f"unknown{n}": 1} for n in range(300)}
+DENY = {"Effect": "Deny"}
+OTHER_ENDPOINTS = DENY | {"Condition": {"StringNotEquals": {"aws:SourceVpce": "vpce-1"}}}
+IN_VPC = {"Condition": {"StringEquals": {"aws:sourceVpc": "vpc-1"}}}
+ROLE = "arn:aws:iam::000000000000:role/caller"
 RARE_HARM = {
+    "vpc-endpoint": (with_policy(ALLOW, OTHER_ENDPOINTS), "route-fails", 403),
+    "vpc-allow": (with_policy(ALLOW | IN_VPC), "route-fails", 403),
+    "deny-all": (with_policy(ALLOW, DENY), "route-fails", 403),
+    "deny-signed": (with_policy(DENY, x_auth={"type": "AWS_IAM"}), "route-fails", None),
+    "deny-unsigned": (with_policy(ALLOW, DENY | {"Condition": {"ArnNotEquals": {"aws:PrincipalArn": ROLE}}}), "route-fails", 403),
+    "allow-role": (with_policy(ALLOW | {"Principal": {"AWS": ROLE}}), "route-fails", 403),
+    "allow-other-path": (with_policy(ALLOW | {"Resource": "execute-api:/*/GET/cats"}), "route-fails", 403),
+    "allow-other-action": (with_policy(ALLOW | {"Action": "execute-api:InvalidateCache"}), "route-fails", 403),
+    "not-private": (with_policy(ALLOW, x_endpoint_configuration={"vpcEndpointIds": ["vpce-1"]}), "endpoint-not-private", 200),
+    "no-statement": (with_policy(), "route-fails", 403),
+    "other-accounts": (with_policy(ALLOW, DENY | {"Condition": {"StringNotEquals": {"aws:PrincipalAccount": "0" * 12}}}), "route-fails", 403),
+    "misspelled-type": (with_policy(ALLOW, x_endpoint_configuration={"type": "PRIVATE"}), "protection-ignored", 200),
+    "misspelled-endpoint": (with_policy(ALLOW, x_endpoint_configurations={"types": ["PRIVATE"]}), "protection-ignored", 200),
+    "java-method": (with_call("$s.getBytes().size()"), "template-call-fails", 200),
+    "java-overload": (with_call('"$s.lastIndexOf($s, 1)"'), "template-call-fails", 200),
     "default-edge": (validated(COUNTRY), "cloudfront-header-required", 400),
     "identity": (with_scheme({"type": "apiKey", "name": "Unused", "in": "header", "x-amazon-apigateway-authorizer": BY_COUNTRY}), "cloudfront-header-required", None),
     "pattern": (with_call("$s.split('\\p{InGreek}')"), "template-call-fails", 500),
@@ -95,6 +114,7 @@ def test_harm_is_real_and_blocks_a_file_and_a_stack(check, cluster, name):
 
 @pytest.mark.slow
 def test_similar_configurations_that_work_are_ready(check):
+    methods = variant()["paths"]["/pets"]
     files = {
         "text": with_model("application/xml", {"type": "string"}),
         "uuid": with_model("application/json", {"type": "string", "format": "uuid"}),
@@ -102,6 +122,13 @@ def test_similar_configurations_that_work_are_ready(check):
         "unvalidated": variant(operation=COUNTRY),
         "format": with_call('$s.format("%.2f%%", $n)'),
         "allowed": with_policy(ALLOW),
+        "one-stage": with_policy(ALLOW | {"Resource": "arn:aws:execute-api:eu-west-1:123456789012:abcdefghij/live/GET/pets"}),
+        "closed-stage": with_policy(ALLOW, DENY | {"Resource": "execute-api:/test/*"}),
+        "closed-path": with_policy(ALLOW, DENY | {"Resource": "execute-api:/*/*/admin"}, paths={"/pets": methods, "/admin": methods}),
+        "one-value": with_policy(ALLOW | {"Resource": "execute-api:/*/GET/7"}, paths={"/{id}": methods}),
+        "office": with_policy(ALLOW, DENY | {"Condition": {"NotIpAddress": {"aws:SourceIp": "192.0.2.0/24"}}}),
+        "not-java": with_call("$util.toJson($s)"),
+        "not-a-call": with_call("'$s.getBytes()'"),
         "full-list": variant(paths=MANY_WARNINGS | variant()["paths"]),
     }
     assert {name: source["verdict"] for name, source in check(files, *files).items()} == dict.fromkeys(files, "ready")
@@ -116,6 +143,24 @@ def test_computed_format_and_the_warnings_of_a_stack_are_not_ready(check):
     skipped["paths"]["/{name}.json"] = skipped["paths"]["/pets"]
     files = {"computed": with_call("$s.format($s, $n)"), "geo": {"Resources": {"Acl": acl}}, "skipped": {"Resources": api_stack(Body=skipped)}}
     assert [source["verdict"] for source in check(files, *files, status=1).values()] == ["not-checked", "needs-steps", "blocked"]
+
+
+@pytest.mark.slow
+def test_vpc_conditions_need_an_endpoint_type_and_a_step(check):
+    files = {"private": with_policy(ALLOW, OTHER_ENDPOINTS, x_endpoint_configuration={"types": ["PRIVATE"]}), "unset": with_policy(ALLOW, DENY | IN_VPC)}
+    found = check(files, *files, status=1)
+    assert [source["verdict"] for source in found.values()] == ["needs-steps", "not-checked"]
+    assert "--private-vpc-endpoint ID" in json.dumps(found["private"])
+
+
+@pytest.mark.slow
+def test_report_quotes_no_password_that_looks_like_a_tag(check):
+    files = {
+        "api.yaml": "openapi: 3.0.1\ninfo:\n  title: !swordfish\n",
+        "key.yaml": "kind: ApiKey\nname: a\nspec:\n  value: !swordfish\n",
+        "stack.yaml": "Resources:\n  Key:\n    Type: AWS::ApiGateway::ApiKey\n    Properties:\n      Value: !swordfish\n",
+    }
+    assert [name for name, source in check(files, *files, status=1).items() if "swordfish" in json.dumps(source)] == []
 
 
 def test_report_quotes_no_secret(check):

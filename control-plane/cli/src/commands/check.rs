@@ -2,6 +2,7 @@
 //!
 //! Each source is really deployed, to a temporary node of its own, so no rule of a deployment is repeated here.
 
+mod access;
 mod deployed;
 mod failing;
 mod markdown;

@@ -99,7 +99,7 @@ pub(super) fn owners<'c>(review: &Review, callers: &'c Callers, function: Option
 async fn compile(session: &Session, api_id: &str, review: &mut Review) {
     let (api_id, id) = (api_id.to_owned(), "check1".to_owned());
     let deployment = Deployment { id: id.clone(), api_id: api_id.clone(), ..Deployment::default() };
-    let (stage_name, allow_missing_backends) = ("check".to_owned(), Some(true));
+    let (stage_name, allow_missing_backends) = (super::access::TRIAL_STAGE.to_owned(), Some(true));
     let stage =
         Stage { api_id: api_id.clone(), stage_name, deployment_id: id, allow_missing_backends, ..Stage::default() };
     let documents = [document::Kind::Deployment(deployment), document::Kind::Stage(stage)];
@@ -130,6 +130,7 @@ async fn export(session: &Session, kind: &str, id: Option<&str>) -> Result<Vec<O
 fn add_notes(object: &Object, prefix: &str, api: Option<&str>, review: &mut Review) {
     let spec: Value = serde_json::from_str(&object.spec_json).unwrap_or_default();
     if object.kind == "RestApi" {
+        review.extend(api, super::access::warnings(&spec));
         review.extend(api, super::failing::methods(&spec));
     }
     let mut pending = vec![(String::new(), &spec)];

@@ -10,12 +10,10 @@ const DEFAULT_RESPONSE: &str =
 
 /// Returns a warning for each cause in each such method of an exported API.
 pub(super) fn methods(spec: &Value) -> Vec<Diagnostic> {
-    let only_denies = only_denies(&spec["policy"]);
     let mut found = Vec::new();
     for (path, resource) in entries(&spec["resources"]) {
         for (verb, method) in entries(&resource["methods"]) {
-            let denial = only_denies.then(|| implicit_denial(method)).flatten();
-            let causes = [denial, cloudfront_header(spec, method), integration(&method["methodIntegration"])];
+            let causes = [cloudfront_header(spec, method), integration(&method["methodIntegration"])];
             for mut cause in causes.into_iter().flatten() {
                 cause.at = format!("resources[{path:?}].methods[{verb:?}].{}", cause.at);
                 found.push(cause);
@@ -25,25 +23,8 @@ pub(super) fn methods(spec: &Value) -> Vec<Diagnostic> {
     found
 }
 
-fn entries(mapping: &Value) -> impl Iterator<Item = (&String, &Value)> {
+pub(super) fn entries(mapping: &Value) -> impl Iterator<Item = (&String, &Value)> {
     mapping.as_object().into_iter().flatten()
-}
-
-/// Returns whether the API has a resource policy without an `Allow`.
-fn only_denies(policy: &Value) -> bool {
-    let parsed = policy.as_str().and_then(|text| serde_json::from_str::<Value>(text).ok());
-    match &parsed.as_ref().unwrap_or(policy)["Statement"] {
-        Value::Array(statements) => statements.iter().all(|statement| statement["Effect"] == "Deny"),
-        statement => statement["Effect"] == "Deny",
-    }
-}
-
-fn implicit_denial(method: &Value) -> Option<Diagnostic> {
-    // The policy of the caller or of a Lambda authorizer can allow the request instead.
-    let has_second_policy = matches!(method["authorizationType"].as_str(), Some("AWS_IAM" | "CUSTOM"));
-    let message = "the resource policy allows nothing, so clients get 403";
-    let warning = Diagnostic::warning(codes::ROUTE_FAILS, "authorizationType", message);
-    (!has_second_policy).then(|| warning.hint("add an Allow statement to the policy"))
 }
 
 /// Reports a header that the validator or the authorizer requires, and that only CloudFront would add.

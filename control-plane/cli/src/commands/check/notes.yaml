@@ -56,6 +56,16 @@
   code: private-api
   message: a private API is served only on the data nodes' private listener
   remedy: start them with `--listen-private-http ADDRESS`
+- when: '(?is)^RestApi \.policy[.=].*aws:SourceVpce\b'
+  category: step
+  code: private-network
+  message: the policy reads aws:SourceVpce, which has no value by default
+  remedy: for a private API, start the data nodes with `--private-vpc-endpoint ID`
+- when: '(?is)^RestApi \.policy[.=].*aws:SourceVpc\b'
+  category: step
+  code: private-network
+  message: the policy reads aws:SourceVpc, which has no value by default
+  remedy: for a private API, start the data nodes with `--private-vpc ID`
 
 # Not checked
 - when: '(?s)Api .*Templates?(\.[^=]*)?=.*\$!?\{?[\w.]+\.format\(\s*"?\$'
