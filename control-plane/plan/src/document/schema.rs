@@ -243,7 +243,10 @@ mod tests {
         let stage = json!({"stagename": "prod", "variables": {"a": 1}, "tracingEnabled": true});
         schema.check(&Shape::Message("Stage".into()), &stage, "spec", &mut faults);
         let found: Vec<_> = faults.iter().map(|one| (one.at.as_str(), one.hint.as_str())).collect();
-        assert_eq!(found, [("spec.stagename", "did you mean `stageName`"), ("spec.variables[\"a\"]", "")]);
+        assert_eq!(
+            found,
+            [("spec.stagename", "did you mean `stageName`"), ("spec.variables[\"a\"]", "put it in quotes")]
+        );
     }
 
     #[test]
