@@ -5,6 +5,7 @@
 
 mod commit;
 pub(super) mod inventory;
+mod key_record;
 mod keys;
 mod plans;
 mod revocations;
@@ -33,12 +34,20 @@ pub(super) async fn copy(migration: &mut Migration<'_>, stages: &CopiedStages) -
     }
     let mut source_keys = match list_keys(migration.aws).await {
         Ok(keys) => keys,
-        // Without the values, a replaced key would look like a deleted one.
-        Err(error) => return migration.report.record(Item::new("ApiKey", "*", "(all)"), Err(error)).map(drop),
+        Err(error) => {
+            migration.report.record(Item::new("ApiKey", "*", "(all)"), Err(error))?;
+            // Without the values, a replaced key would look like a deleted one. Only new plans, which have no keys, are safe to copy.
+            inventory.selected.retain(|id| !inventory.local_plans.contains_key(id));
+            for change in plans::decide(migration, &mut inventory, stages).await.into_values() {
+                migration.report.record(change.item, change.result)?;
+            }
+            return Ok(());
+        }
     };
     let before = inventory.access_state();
     let predecessors = revocations::remove_deleted(migration, &mut inventory, &mut source_keys).await?;
     let keys = select_and_disable(migration, &mut inventory, &source_keys, &predecessors).await;
+    key_record::record_withdrawals(migration, &inventory, keys.keys()).await?;
     let mut changes = Changes { keys, plans: plans::decide(migration, &mut inventory, stages).await };
     if inventory.has_source_plans {
         plans::report_local(migration, &inventory, stages);

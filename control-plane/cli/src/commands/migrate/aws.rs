@@ -113,6 +113,8 @@ pub(super) struct SourceFlags {
 pub(super) struct AwsClient {
     pub(super) endpoint: String,
     pub(super) region: String,
+    /// The endpoint, region and access key ID, which together determine the account that is read.
+    pub(super) caller: String,
     /// The configured endpoints of the other services, by signing name.
     endpoints: BTreeMap<&'static str, String>,
     target_generation: String,
@@ -151,19 +153,20 @@ impl AwsClient {
             endpoints.extend(configured(variable)?.map(|url| (service, url)));
         }
         let signer = Signer::new(context, provider.build(), RequestSigner::new("apigateway", &region));
-        let problem = match timeout(REQUEST_TIMEOUT, signer.credential_for(None)).await {
-            Ok(Ok(_)) => None,
-            Ok(Err(error)) => Some(error.to_string()),
-            Err(elapsed) => Some(elapsed.to_string()),
+        let credential = match timeout(REQUEST_TIMEOUT, signer.credential_for(None)).await {
+            Ok(result) => result.map_err(|error| error.to_string()),
+            Err(elapsed) => Err(elapsed.to_string()),
         };
-        if let Some(problem) = problem {
-            return Err(CliError::failed(format!(
+        let credential = credential.map_err(|problem| {
+            CliError::failed(format!(
                 "found no AWS credentials for profile {} ({problem}); pass --profile, run `aws sso login`, or set \
                  AWS_ACCESS_KEY_ID and AWS_SECRET_ACCESS_KEY",
                 profile.name()
-            )));
-        }
+            ))
+        })?;
+        let caller = format!("{endpoint} {region} {}", credential.access_key_id);
         Ok(Self {
+            caller,
             endpoint,
             region,
             endpoints,

@@ -170,7 +170,9 @@ async fn copy_functions(
 ) -> Result<(), CliError> {
     let mut has_all = true;
     for &function in functions {
-        if !functions::copy(migration, function).await? {
+        let exists = functions::copy(migration, function).await?;
+        functions::reject_conflicting_qualifier(migration, function)?;
+        if !exists {
             has_all = false;
             let (code, effect) = match stage.lambda_credential {
                 Some(_) => (

@@ -20,6 +20,7 @@ use sluice_proto::model::{Function, FunctionVersion, Kind, document};
 
 use super::{
     aws::NOT_FOUND,
+    merge::layer_id,
     migration::Migration,
     reconcile::Subject,
     report::{Effect, Item, require_valid},
@@ -117,7 +118,7 @@ impl<'a> FunctionRef<'a> {
 /// Copies a function unless this run already has, and returns whether the cluster has a function of that name.
 ///
 /// # Errors
-/// The name belongs to a function of another account or region, or the version to other code, which the stage must not call instead.
+/// The name belongs to a function of another account or region, which the stage must not call instead.
 pub(super) async fn copy(migration: &mut Migration<'_>, function: FunctionRef<'_>) -> Result<bool, CliError> {
     let (FunctionRef { name, arn, version, .. }, flags) = (function, migration.function_flags);
     let existing = match migration.target.find(Kind::Function, &[name]).await? {
@@ -156,14 +157,24 @@ pub(super) async fn copy(migration: &mut Migration<'_>, function: FunctionRef<'_
         migration.available.insert((Kind::Function, id), false);
         return Ok(false);
     }
-    if let Some(error) = result.as_ref().err().filter(|error| version.is_some() && error.code == VERSION_CONFLICT) {
-        return Err(error.clone());
-    }
     let is_copied = migration.record_shared((Kind::Function, &id), item, result)?;
     if is_copied {
         migration.function_arns.insert(name.to_owned(), arn.to_owned());
     }
     Ok(is_copied || exists)
+}
+
+/// Fails if a stage calls a version or alias of a function whose versions conflict, because it might then run other code.
+pub(super) fn reject_conflicting_qualifier(
+    migration: &Migration<'_>,
+    function: FunctionRef<'_>,
+) -> Result<(), CliError> {
+    let has_conflict = migration.report.errors("Function", function.name).any(|error| error.code == VERSION_CONFLICT);
+    if has_conflict && function.qualified_arn != function.arn {
+        let message = format!("the stage is not copied, because {} may be other code here", function.qualified_arn);
+        return Err(CliError::new(Exit::Failed, VERSION_CONFLICT, message));
+    }
+    Ok(())
 }
 
 async fn copy_function(
@@ -220,13 +231,18 @@ async fn copy_function(
 
 /// Fails if both sides have published a version under one number. Versions are immutable, so even `--overwrite` cannot resolve this.
 fn reject_different_versions(desired: &Function, existing: &Function) -> Result<(), CliError> {
-    // The cluster's settings decide how layers and the VPC are copied, so those may differ between two copies of one version.
+    // The cluster's settings decide whether the VPC is copied, so the other settings may differ between two copies of one version.
     let contents = |version: &FunctionVersion| {
         let FunctionVersion { code, environment, handler, runtime, timeout, memory_size, .. } = version.clone();
         (code.map(|code| code.sha256), environment.unwrap_or_default(), handler, runtime, timeout, memory_size)
     };
+    let layers =
+        |version: &FunctionVersion| version.layers.iter().map(|one| layer_id(&one.arn).to_owned()).collect::<Vec<_>>();
     for (number, version) in &desired.versions {
-        if existing.versions.get(number).is_some_and(|local| contents(local) != contents(version)) {
+        let Some(local) = existing.versions.get(number) else { continue };
+        // Only a mapped layer retains its ARN. It may have been copied under another name before it was mapped.
+        let has_mapped_layer = version.layers.iter().any(|layer| layer.arn.starts_with("arn:"));
+        if contents(local) != contents(version) || (!has_mapped_layer && layers(local) != layers(version)) {
             let name = &existing.function_name;
             let message = format!(
                 "version {number} of function {name} has other code or settings here than on AWS; publish a newer version on \

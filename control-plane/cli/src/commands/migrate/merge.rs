@@ -32,6 +32,8 @@ const KEYED_LISTS: [(&str, &[&str]); 4] = [
     ("mappings", &["basePath"]),
     ("routingRules", &["priority"]),
 ];
+/// The maps and lists whose entries grant access.
+const GRANTS: [&str; 4] = ["apiStages", "mappings", "plans", "routingRules"];
 /// The fields that have no influence on who has access.
 const WITHOUT_ACCESS_EFFECT: [&str; 13] = [
     "Description",
@@ -87,6 +89,18 @@ impl MergeRules {
         without_empty_maps(digests)
     }
 
+    /// Adds the digests of the grants that were removed here. They remain even if AWS lacks them too, so that they cannot return.
+    pub(super) fn retain_removals(&self, base: &Value, local: Value, digests: &mut Value) {
+        let local = indexed(local);
+        for name in GRANTS.into_iter().filter(|_| !self.overwrite) {
+            for (key, old) in base[name].as_object().into_iter().flatten() {
+                if old != UNKNOWN && local[name][key].is_null() && digests[name][key].is_null() {
+                    digests[name][key] = old.clone();
+                }
+            }
+        }
+    }
+
     /// Returns `local` with the changes that were made only on AWS.
     pub(super) fn merge(&self, base: &Value, source: Value, local: Value) -> (Value, Differences) {
         let mut differences = Differences::default();
@@ -109,6 +123,8 @@ impl MergeRules {
         }
         if let (Value::Object(source_members), Value::Object(local_members)) = (source, local) {
             let mut merged = Map::new();
+            let copied_before = found.copied.len();
+            let retained_before = found.retained.len();
             for name in source_members.keys().chain(local_members.keys()).collect::<BTreeSet<_>>() {
                 let path = [path, &[name]].concat();
                 let base = if base == UNKNOWN { base } else { &base[name] };
@@ -116,6 +132,11 @@ impl MergeRules {
                 if !value.is_null() {
                     merged.insert(name.clone(), value);
                 }
+            }
+            // A mixture of these, such as one side's API and the other's stage, is a value that neither side chose.
+            let is_indivisible = matches!(path, ["mappings" | "routingRules", _] | ["quota"]);
+            if is_indivisible && found.copied.len() > copied_before && found.retained.len() > retained_before {
+                found.conflicts.push(field);
             }
             return merged.into();
         }
@@ -165,6 +186,7 @@ fn canonical(name: &str, value: &Value) -> Value {
     match (name, value) {
         // The cluster may store ARNs of its own account.
         ("ARN" | "webAclArn", Value::String(arn)) => id_from_arn(arn).into(),
+        ("arn", Value::String(arn)) => layer_id(arn).into(),
         // The cluster stores PEM without comments and with its own line breaks.
         ("certificates", Value::String(pem)) => match sluice_x509::certificates(pem) {
             Ok(certificates) => certificates.iter().map(|der| STANDARD_NO_PAD.encode(der)).collect(),
@@ -177,6 +199,11 @@ fn canonical(name: &str, value: &Value) -> Value {
         }
         _ => value.clone(),
     }
+}
+
+/// Returns `NAME:VERSION` of a reference to a layer, which may be an ARN.
+pub(super) fn layer_id(reference: &str) -> &str {
+    reference.split_once(":layer:").map_or(reference, |(_, id)| id)
 }
 
 /// Turns the keyed lists of a document into maps, and adds the maps that it omits.
@@ -248,6 +275,12 @@ mod tests {
         assert_eq!(merge(&quota(1), quota(2), quota(3)).1.conflicts, ["quota.limit"]);
         assert_eq!(merge(&quota(1), json!({}), quota(3)).1.conflicts, ["quota"]);
         assert_eq!(merge(&quota(1), quota(2), quota(2)).1, Differences::default());
+    }
+
+    #[test]
+    fn the_api_and_stage_of_a_mapping_are_not_mixed() {
+        let domain = |api: &str, stage: &str| json!({"mappings": [{"basePath": "v1", "apiId": api, "stage": stage}]});
+        assert_eq!(merge(&domain("a", "prod"), domain("b", "prod"), domain("a", "test")).1.conflicts, ["mappings.v1"]);
     }
 
     #[test]

@@ -18,6 +18,9 @@ use super::{
 };
 use crate::{codes, error::CliError};
 
+/// The number of records in one commit.
+const BATCH_RECORDS: usize = 200;
+
 pub(super) struct Migration<'a> {
     pub(super) aws: &'a AwsClient,
     pub(super) target: &'a Target,
@@ -64,6 +67,13 @@ impl Migration<'_> {
         let warnings = if operations.is_empty() { Vec::new() } else { self.target.change(operations).await? };
         records.iter().for_each(|update| self.records.apply(update));
         Ok(warnings)
+    }
+
+    pub(super) async fn commit_records(&self, records: &[RecordUpdate]) -> Result<(), CliError> {
+        for batch in records.chunks(BATCH_RECORDS) {
+            self.commit(Vec::new(), batch).await?;
+        }
+        Ok(())
     }
 
     pub(super) fn aws_account(&self) -> AwsAccount {

@@ -33,9 +33,6 @@ use crate::{
     output::Output,
 };
 
-/// The number of records in one commit.
-const BATCH_RECORDS: usize = 200;
-
 pub(super) struct Run<'a> {
     selection: &'a Selection,
     aws: AwsClient,
@@ -65,9 +62,7 @@ impl<'a> Run<'a> {
         let mut migration = self.start(&target).await?;
         migration.is_source_incomplete = is_source_incomplete;
         let apis = survey(&mut migration).await?;
-        for batch in doubts.chunks(BATCH_RECORDS) {
-            migration.commit(Vec::new(), batch).await?;
-        }
+        migration.commit_records(&doubts).await?;
         if !doubts.is_empty() {
             migration.records.reload(&target).await?;
         }
@@ -197,7 +192,7 @@ async fn survey(migration: &mut Migration<'_>) -> Result<SourceApis, CliError> {
     let plans = inventory::list_plans(migration.aws).await.unwrap_or_default();
     let keys = inventory::list_keys(migration.aws).await.unwrap_or_default();
     ids.extend(plans.keys().chain(keys.keys()).map(String::as_str));
-    migration.records.identify_source(&ids);
+    migration.records.identify_source(&ids, &migration.aws.caller);
     Ok(SourceApis { rest, routed })
 }
 

@@ -9,6 +9,7 @@ use super::{
     migration::Migration,
     records::RecordUpdate,
     report::{Effect, Item},
+    web_acls,
 };
 use crate::{
     codes,
@@ -74,7 +75,7 @@ impl Migration<'_> {
         item: &mut Item,
     ) -> Result<Option<Update<D>>, CliError> {
         let source_json = json!(source);
-        let record = RecordUpdate::new(subject.kind, &subject.id, subject.rules.digests(&base, &source_json));
+        let mut record = RecordUpdate::new(subject.kind, &subject.id, subject.rules.digests(&base, &source_json));
         let Some(local) = local else {
             let update = Update { document: source, effect: Effect::Created, record };
             return Ok(self.may_create(subject, &base, item)?.then_some(update));
@@ -84,6 +85,7 @@ impl Migration<'_> {
         }
         let (merged, differences) = subject.rules.merge(&base, source_json, json!(local));
         reject_conflicts(&differences)?;
+        subject.rules.retain_removals(&base, json!(local), &mut record.digests);
         let document = serde_json::from_value(merged)
             .map_err(|_| CliError::failed("the changes on AWS and here cannot be combined; pass --overwrite"))?;
         let effect = if differences.copied.is_empty() { Effect::Unchanged } else { Effect::Changed };
@@ -117,10 +119,9 @@ impl Migration<'_> {
         wrap: fn(D) -> document::Kind,
         item: &mut Item,
     ) -> Result<Effect, CliError> {
-        match self.reconcile(subject, source, local, item)? {
-            Some(update) => self.store(subject, update, wrap, item).await,
-            None => Ok(Effect::Skipped),
-        }
+        let Some(update) = self.reconcile(subject, source, local, item)? else { return Ok(Effect::Skipped) };
+        web_acls::reject_lost_changes(self, &json!(local), &json!(update.document)).await?;
+        self.store(subject, update, wrap, item).await
     }
 
     /// Stores a document together with its record, and reports the cluster's warnings.

@@ -15,7 +15,7 @@ use sluice_proto::{
 };
 
 use super::{
-    merge::UNKNOWN,
+    merge::{UNKNOWN, digest},
     target::{Target, deletion},
 };
 use crate::{client::resource_kind::put, error::CliError};
@@ -42,6 +42,7 @@ pub(super) struct Records {
     by_object: RefCell<BTreeMap<String, MigrationRecord>>,
     /// The IDs under which earlier runs recorded the account and region that this run reads.
     sources: BTreeSet<String>,
+    pub(super) is_known_source: bool,
     /// Whether the cluster can store records. Otherwise they last for one run.
     is_stored: bool,
     /// The doubts about a copy without a record. They are stored before any other record, which would otherwise hide them.
@@ -67,16 +68,20 @@ impl Records {
         Ok(())
     }
 
-    /// Recognizes the source by the random IDs of its APIs, plans and keys, because API Gateway does not name its account.
-    pub(super) fn identify_source(&mut self, ids: &BTreeSet<&str>) {
+    /// Recognizes the source by the random IDs of its APIs, plans and keys, or by the `caller` that first read it. API Gateway does
+    /// not name its account.
+    pub(super) fn identify_source(&mut self, ids: &BTreeSet<&str>, caller: &str) {
+        let caller = digest("", &caller.into()).as_str().unwrap_or_default().to_owned();
         for record in self.by_object.get_mut().values() {
             // The ID of a stage starts with that of its API.
-            if record.object.split([' ', '/']).nth(1).is_some_and(|id| ids.contains(id)) {
+            let is_listed = record.object.split([' ', '/']).nth(1).is_some_and(|id| ids.contains(id));
+            if is_listed || record.source == caller {
                 self.sources.insert(record.source.clone());
             }
         }
-        if self.sources.is_empty() {
-            self.sources.insert(uuid::Uuid::now_v7().to_string());
+        self.is_known_source = !self.sources.is_empty();
+        if !self.is_known_source {
+            self.sources.insert(caller);
         }
     }
 

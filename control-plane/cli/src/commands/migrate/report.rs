@@ -200,8 +200,10 @@ impl Report {
         }
     }
 
-    pub(super) fn has_failed(&self, kind: &str, name: &str) -> bool {
-        self.items.iter().any(|(item, effect)| *effect == Effect::Failed && item.kind == kind && item.name == name)
+    /// Returns the errors of the objects with this name.
+    pub(super) fn errors(&self, kind: &str, name: &str) -> impl Iterator<Item = &CliError> {
+        let named = self.items.iter().filter(move |(item, _)| item.kind == kind && item.name == name);
+        named.filter_map(|(item, _)| item.outcome.error.as_ref())
     }
 
     pub(super) fn is_empty(&self) -> bool {

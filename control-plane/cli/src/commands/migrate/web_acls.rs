@@ -12,7 +12,9 @@ use sluice_waf::id_from_arn;
 use super::{
     aws::{NOT_FOUND, Read},
     members::{self, take, text},
+    merge::MergeRules,
     migration::Migration,
+    reconcile::CONFLICT,
     report::{Effect, Item, require_valid},
 };
 use crate::{
@@ -74,11 +76,7 @@ async fn copy_references(migration: &mut Migration<'_>, rules: &[WafRule]) -> Re
     let mut arns = Vec::new();
     collect_arns(&json!(rules), &mut arns);
     for arn in &arns {
-        let (kind, label) = match arn.rsplit('/').nth(2) {
-            Some("ipset") => (Kind::IpSet, "IpSet"),
-            Some("regexpatternset") => (Kind::RegexPatternSet, "RegexPatternSet"),
-            _ => (Kind::RuleGroup, "RuleGroup"),
-        };
+        let (kind, label) = kind_and_label(arn);
         let (name, id) = name_and_id(arn);
         let is_available = match migration.is_available(kind, id) {
             Some(is_available) => is_available,
@@ -164,11 +162,64 @@ async fn read_tags(migration: &Migration<'_>, arn: &str) -> Result<BTreeMap<Stri
     Ok(members::tags(&response["TagInfoForResource"]["TagList"]))
 }
 
+fn kind_and_label(arn: &str) -> (Kind, &'static str) {
+    match arn.rsplit('/').nth(2) {
+        Some("ipset") => (Kind::IpSet, "IpSet"),
+        Some("regexpatternset") => (Kind::RegexPatternSet, "RegexPatternSet"),
+        _ => (Kind::RuleGroup, "RuleGroup"),
+    }
+}
+
+/// Fails if replacing the document `old` with `new` would end the use of a web ACL, rule group or set that was changed here.
+pub(super) async fn reject_lost_changes(migration: &Migration<'_>, old: &Value, new: &Value) -> Result<(), CliError> {
+    if migration.overwrite || old == new {
+        return Ok(());
+    }
+    let remaining = referenced(migration, new).await?;
+    for (key, document) in referenced(migration, old).await? {
+        let (kind, id) = &key;
+        let base = migration.records.digests(*kind, id);
+        let is_changed = base.is_object() && base != MergeRules::default().digests(&base, &document);
+        if is_changed && !remaining.contains_key(&key) {
+            let message = format!(
+                "changed both on AWS and here: AWS no longer uses {kind:?} {id}, which was changed here; repeat that change on \
+                 AWS, then pass --overwrite"
+            );
+            return Err(CliError::new(Exit::Failed, CONFLICT, message));
+        }
+    }
+    Ok(())
+}
+
+/// Returns the cluster's WAF documents that `document` uses, directly or not.
+async fn referenced(migration: &Migration<'_>, document: &Value) -> Result<BTreeMap<(Kind, String), Value>, CliError> {
+    let mut found = BTreeMap::new();
+    let mut references = Vec::new();
+    collect_arns(document, &mut references);
+    while let Some(reference) = references.pop() {
+        let id = id_from_arn(&reference);
+        // A stored reference may be a bare ID, which does not show its kind.
+        for kind in [Kind::WebAcl, Kind::RuleGroup, Kind::IpSet, Kind::RegexPatternSet] {
+            let settings = match migration.target.find(kind, &[id]).await? {
+                Some(document::Kind::WebAcl(acl)) => json!(acl),
+                Some(document::Kind::RuleGroup(group)) => json!(group),
+                Some(document::Kind::IpSet(set)) => json!(set),
+                Some(document::Kind::RegexPatternSet(set)) => json!(set),
+                _ => continue,
+            };
+            if found.insert((kind, id.to_owned()), settings.clone()).is_none() {
+                collect_arns(&settings, &mut references);
+            }
+        }
+    }
+    Ok(found)
+}
+
 fn collect_arns(value: &Value, arns: &mut Vec<String>) {
     match value {
         Value::Array(items) => items.iter().for_each(|item| collect_arns(item, arns)),
         Value::Object(members) => members.iter().for_each(|(name, member)| match member {
-            Value::String(arn) if name == "ARN" => arns.push(arn.clone()),
+            Value::String(arn) if name == "ARN" || name == "webAclArn" => arns.push(arn.clone()),
             other => collect_arns(other, arns),
         }),
         _ => {}

@@ -9,6 +9,7 @@ use sluice_proto::{
 
 use super::{
     inventory::{Inventory, stages_of},
+    key_record::withdrawn_stages,
     keys::KeyUpdate,
     plans::PlanChange,
     transition::{AccessState, Stages, Step, Transition},
@@ -64,13 +65,17 @@ impl Changes {
             self.plans.iter().filter_map(|(id, one)| Some((id.clone(), stages_of(&one.update.as_ref()?.document))));
         let pending = AccessState { keys: keys.collect(), plans: plans.collect() };
         let mut transition = Transition::new(inventory.access_state(), pending, on_aws);
+        for (id, key) in inventory.local_keys.iter().filter(|_| !migration.overwrite) {
+            transition.forbid(id, &withdrawn_stages(migration, inventory, key));
+        }
         while let Some(step) = transition.next_step() {
             let mut batches = match step {
                 Step::Atomic(batch) => vec![batch],
                 Step::Independent(all) => split(&all, BATCH_KEYS),
                 Step::Rejection(batch, reason) => {
-                    let message =
-                        format!("the change on AWS is not copied: {reason}; correct the plans on either side");
+                    let message = format!(
+                        "the change on AWS is not copied: {reason}; correct the plans on either side, or pass --overwrite"
+                    );
                     self.fail(&batch, &CliError::new(Exit::Failed, "access-conflict", message));
                     continue;
                 }

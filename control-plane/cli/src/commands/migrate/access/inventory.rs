@@ -30,7 +30,7 @@ pub(super) fn stages_of(plan: &UsagePlan) -> Stages {
     plan.api_stages.iter().map(|stage| format!("{}/{}", stage.api_id, stage.stage)).collect()
 }
 
-pub(super) fn source_stages(plan: &Value) -> Stages {
+fn source_stages(plan: &Value) -> Stages {
     let stages = plan["apiStages"].as_array().into_iter().flatten();
     stages.map(|stage| format!("{}/{}", text(stage, "apiId"), text(stage, "stage"))).collect()
 }

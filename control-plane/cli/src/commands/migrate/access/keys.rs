@@ -1,15 +1,14 @@
 //! Decides the settings and plans of one API key.
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeMap;
 
 use serde::{Deserialize, Serialize};
 use serde_json::{Value, json};
 use sluice_proto::model::{ApiKey, Kind};
 
 use super::{
-    inventory::{Inventory, Key, source_stages, stages_of},
-    revocations::{flag_digest, is_recorded, recorded_plans, value_digest},
-    transition::Stages,
+    inventory::{Inventory, Key, stages_of},
+    key_record::{flag_digest, is_recorded, recorded_plans, recorded_withdrawals, set_withdrawals, value_digest},
 };
 use crate::{
     codes,
@@ -17,12 +16,15 @@ use crate::{
         members::{text, to_document},
         merge::UNKNOWN,
         migration::Migration,
-        reconcile::{CONFLICT, Subject},
+        reconcile::Subject,
         records::RecordUpdate,
         report::{Effect, Item},
     },
     error::{CliError, Exit},
 };
+
+/// The settings of a key that have no effect on its access.
+const LABELS: [&str; 4] = ["name", "description", "customerId", "tags"];
 
 /// The part of a key that AWS has. The value is not compared: it cannot change on AWS, and the result of a rotation here remains.
 #[derive(Default, Serialize, Deserialize)]
@@ -92,6 +94,7 @@ pub(super) fn decide(
         );
         return Err(CliError::new(Exit::Failed, "value-rotated", message));
     }
+    let withdrawn = recorded_withdrawals(&base);
     let was_recorded = is_recorded(&base);
     if local.is_some() && !was_recorded {
         base = unknown_base(migration, inventory, local_id);
@@ -103,14 +106,18 @@ pub(super) fn decide(
         subject.rules.ignored.push("enabled".to_owned());
         item.retain(Vec::from_iter(source.access().enabled.then(|| "enabled".to_owned())));
     }
-    if let Some(local) = local.filter(|_| !migration.overwrite) {
-        reject_readmission(inventory, &source, local, &base)?;
-    }
     source.plans.retain(|plan| inventory.local_plans.contains_key(plan));
     let settings = local.map(KeySettings::from_key);
-    let reconciled =
-        migration.reconcile_against(base, &subject, KeySettings::from_key(&source), settings.as_ref(), item);
+    let mut reconcile =
+        |base| migration.reconcile_against(base, &subject, KeySettings::from_key(&source), settings.as_ref(), item);
+    let mut reconciled = reconcile(base.clone());
+    // The old key was deleted on AWS, which a conflict about its labels must not delay.
+    if is_replacement && was_recorded && reconciled.is_err() {
+        LABELS.into_iter().for_each(|field| base[field] = UNKNOWN.into());
+        reconciled = reconcile(base);
+    }
     let Some(mut update) = reconciled? else { return Ok(None) };
+    set_withdrawals(&mut update.record.digests, &withdrawn);
     update.record.digests["value"] = value_digest(source.document.value());
     // This run has not compared these memberships, so a later one must not take them for changes on AWS.
     for plan in inventory.unrecorded.iter().filter(|plan| !was_recorded && !inventory.is_copied(plan)) {
@@ -131,37 +138,13 @@ pub(super) fn decide(
     Ok(Some(KeyUpdate { key: update.document.into_key(rest), effect: update.effect, records }))
 }
 
-/// Fails if a key that was taken out of a plan here would gain a stage through a plan that it joined on AWS.
-///
-/// Any stage counts, because the same run or an earlier one may have removed it from the plan that the key left.
-fn reject_readmission(inventory: &Inventory, source: &Key, local: &Key, base: &Value) -> Result<(), CliError> {
-    let mut recorded = recorded_plans(base);
-    recorded.retain(|id| base["plans"][id] != UNKNOWN);
-    let exists = |id: &String| inventory.local_plans.contains_key(id) || inventory.source_plans.contains_key(id);
-    if !recorded.difference(&local.plans).any(exists) {
-        return Ok(());
-    }
-    let mut joined: BTreeSet<String> = &(&source.plans - &recorded) - &local.plans;
-    joined.retain(|id| inventory.local_plans.contains_key(id));
-    let granted: Stages = joined.iter().flat_map(|id| source_stages(&inventory.source_plans[id])).collect();
-    let own_plans = local.plans.iter().filter_map(|id| inventory.local_plans.get(id));
-    let reached: Stages = own_plans.flat_map(stages_of).collect();
-    let Some(stage) = granted.difference(&reached).next() else { return Ok(()) };
-    let message = format!(
-        "changed both on AWS and here: plans; the key left a plan here, and joined one for stage {stage} on AWS; make both \
-         sides equal, or pass --overwrite to let AWS win"
-    );
-    Err(CliError::new(Exit::Failed, CONFLICT, message))
-}
-
 /// Returns the digests of a key that was copied without a record. Only a plan that both sides had can have been part of that copy.
 fn unknown_base(migration: &Migration<'_>, inventory: &Inventory, id: &str) -> Value {
     let mut plans = recorded_plans(&migration.records.digests(Kind::ApiKey, id));
     plans.extend(inventory.unrecorded.iter().cloned());
     let plans: Value = plans.into_iter().map(|plan| (plan, UNKNOWN)).collect();
-    let base = json!({
-        "name": UNKNOWN, "description": UNKNOWN, "customerId": UNKNOWN, "enabled": UNKNOWN, "tags": UNKNOWN, "plans": plans,
-    });
+    let mut base = json!({"enabled": UNKNOWN, "plans": plans});
+    LABELS.into_iter().for_each(|field| base[field] = UNKNOWN.into());
     migration.records.add_doubt(RecordUpdate::new(Kind::ApiKey, id, base.clone()));
     base
 }

@@ -1,16 +1,19 @@
 //! Ends the access of keys that were deleted or disabled on AWS. This precedes all other changes, so no conflict prevents it.
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeMap;
 
 use serde_json::{Value, json};
 use sluice_proto::model::{ApiKey, Kind, document};
+use time::OffsetDateTime;
 
-use super::inventory::{Inventory, Key, Objects};
+use super::{
+    inventory::{Inventory, Key, Objects},
+    key_record::{flag_digest, is_recorded, recorded_plans, value_digest, withdrawn_stages},
+};
 use crate::{
     codes,
     commands::migrate::{
         members::text,
-        merge::digest,
         migration::Migration,
         records::RecordUpdate,
         report::{Effect, Item},
@@ -25,23 +28,6 @@ const PORTAL_TAG: &str = "sluice:portal";
 /// The ID of the copy of each key that was created again on AWS with the same value, by its new ID.
 pub(super) type Predecessors = BTreeMap<String, String>;
 
-pub(super) fn value_digest(value: &str) -> Value {
-    digest("value", &value.into())
-}
-
-pub(super) fn flag_digest(flag: bool) -> Value {
-    digest("", &flag.into())
-}
-
-/// Returns whether a key's digests are those of a copy, as opposed to a doubt.
-pub(super) fn is_recorded(digests: &Value) -> bool {
-    digests["value"].is_string()
-}
-
-pub(super) fn recorded_plans(digests: &Value) -> BTreeSet<String> {
-    digests["plans"].as_object().into_iter().flatten().map(|(id, _)| id.clone()).collect()
-}
-
 /// Removes the copies of the keys that AWS no longer has, except those whose value belongs to a new key there.
 pub(super) async fn remove_deleted(
     migration: &mut Migration<'_>,
@@ -53,12 +39,13 @@ pub(super) async fn remove_deleted(
     let new_by_value: BTreeMap<_, _> =
         new_keys.map(|(id, key)| (value_digest(text(key, "value")).to_string(), id.clone())).collect();
     let mut predecessors = Predecessors::new();
+    let mut foreign_count = 0;
     for id in migration.records.ids(Kind::ApiKey) {
         let digests = migration.records.digests(Kind::ApiKey, &id);
         // The cluster may also have copies from other accounts.
         let is_from_source = migration.records.is_from_source(Kind::ApiKey, &id)
             || recorded_plans(&digests).iter().any(|plan| inventory.source_plans.contains_key(plan));
-        if keys.contains_key(&id) || !is_from_source {
+        if keys.contains_key(&id) {
             continue;
         }
         let Some(local) = inventory.local_keys.get(&id) else {
@@ -67,6 +54,10 @@ pub(super) async fn remove_deleted(
             }
             continue;
         };
+        if !is_from_source {
+            foreign_count += 1;
+            continue;
+        }
         let mut item = Item::new("ApiKey", &id, &local.document.name);
         let mut value = Ok(digests["value"].clone());
         // After a rotation here, AWS may have been given the new value.
@@ -95,6 +86,13 @@ pub(super) async fn remove_deleted(
         };
         migration.report.record(item, result)?;
     }
+    if foreign_count > 0 && migration.selected_apis.is_empty() && !migration.records.is_known_source {
+        let mut item = Item::new("ApiKey", "*", "(earlier copies)");
+        let message =
+            format!("{foreign_count} copied keys remain, because they seem to be from another account or region");
+        item.warn(codes::NOT_IN_AWS, message, "if they were deleted in this one, delete them with `sluice key delete`");
+        migration.report.add(item, Effect::Skipped);
+    }
     Ok(predecessors)
 }
 
@@ -110,11 +108,14 @@ fn note_unrecorded_keys(migration: &Migration<'_>, inventory: &Inventory, keys: 
     }
 }
 
-/// Returns whether this cluster has ended the access of the value that was copied.
-fn is_revoked_here(key: &Key, digests: &Value) -> bool {
+/// Returns whether this cluster has ended an access of the value that was copied.
+fn is_revoked_here(migration: &Migration<'_>, inventory: &Inventory, key: &Key, digests: &Value) -> bool {
     let is_disabled = !key.access().enabled && digests["enabled"] == flag_digest(true);
-    let has_lost_all_plans = key.plans.is_empty() && !recorded_plans(digests).is_empty();
-    is_disabled || has_lost_all_plans || key.is_rotated() || key.document.expires_date.is_some()
+    let has_expired = key.document.expires_date.is_some_and(|date| date <= OffsetDateTime::now_utc().unix_timestamp());
+    // A change of the plan itself concerns all of its keys, and also applies to a new one.
+    let has_left_plan =
+        !recorded_plans(digests).is_subset(&key.plans) && !withdrawn_stages(migration, inventory, key).is_empty();
+    is_disabled || has_expired || has_left_plan || key.is_rotated()
 }
 
 /// Deletes a copied key. A key of unknown origin only leaves the copied plans.
@@ -127,13 +128,13 @@ async fn remove(
     let id = item.id.clone();
     // This fails if a team has taken the ID.
     migration.target.find(Kind::ApiKey, &[&id]).await?;
-    let Some(key) = inventory.local_keys.get_mut(&id) else { return Ok(Effect::Unchanged) };
+    let Some(key) = inventory.local_keys.get(&id) else { return Ok(Effect::Unchanged) };
     let is_copy = is_recorded(digests);
     let plans = if is_copy { key.plans.clone() } else { &key.plans & &recorded_plans(digests) };
     let mut operations: Vec<_> = plans.iter().map(|plan| deletion(Kind::UsagePlanKey, &[plan, &id])).collect();
     operations.extend(is_copy.then(|| deletion(Kind::ApiKey, &[&id])));
     // The record of a value that was revoked here remains, so that a later key of AWS cannot bring the value back.
-    let remains = is_copy && is_revoked_here(key, digests);
+    let remains = is_copy && is_revoked_here(migration, inventory, key, digests);
     let record = RecordUpdate::new(Kind::ApiKey, &id, if remains { digests.clone() } else { Value::Null });
     migration.commit(operations, &[record]).await?;
     if is_copy {
@@ -145,7 +146,7 @@ async fn remove(
         let message =
             "the key leaves the copied plans, because AWS lacks it and no record shows that it was created here";
         item.warn(codes::KEY_REMOVED, message, "if it was, add it again with `sluice plan add-key`");
-        key.plans = &key.plans - &plans;
+        inventory.local_keys.entry(id).and_modify(|key| key.plans = &key.plans - &plans);
     }
     Ok(Effect::Changed)
 }

@@ -52,6 +52,13 @@ impl Transition {
         transition
     }
 
+    /// Rejects every change that would give the key `id` one of `stages`.
+    pub(super) fn forbid(&mut self, id: &str, stages: &Stages) {
+        if let Some(allowed) = self.allowed.get_mut(id) {
+            allowed.retain(|stage| !stages.contains(stage));
+        }
+    }
+
     /// Removes the next step from the pending changes. The caller reports its committed parts with [`Self::confirm`].
     pub(super) fn next_step(&mut self) -> Option<Step> {
         let step = self.choose()?;
@@ -120,7 +127,7 @@ impl Transition {
             return Err(format!("key {id} is valid for stage {stage}, but would lose access to it"));
         }
         match reached.difference(&self.allowed[id]).next() {
-            Some(stage) => Err(format!("key {id} would gain access to stage {stage}")),
+            Some(stage) => Err(format!("key {id} would gain access to stage {stage}, which it does not have here")),
             None => Ok(()),
         }
     }

@@ -51,7 +51,7 @@ pub(in crate::commands::migrate) async fn verify_move(
     let target = migration.target;
     let mut documents = target.planned(Kind::Layer);
     for function in functions {
-        if migration.report.has_failed("Function", function.name) {
+        if migration.report.errors("Function", function.name).next().is_some() {
             return Err(cannot_move(&format!("function {} cannot be updated from AWS", function.name)));
         }
         // Unchanged functions are included, because the data nodes may have changed since they were copied.
