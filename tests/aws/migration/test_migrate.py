@@ -135,7 +135,7 @@ def test_copies_what_each_stage_serves_and_follows_changes(cluster, apigateway, 
     aws.delete_api_key(apiKey=enabled["id"])
     aws.delete_stage(**ids, stageName="test")
     effects, problems = migrate(cluster, proxy.url)
-    assert effects == dict.fromkeys([api_id, f"{api_id}/prod", plan["id"], disabled["id"]], "changed")
+    assert effects == dict.fromkeys([api_id, f"{api_id}/prod", plan["id"], enabled["id"], disabled["id"]], "changed")
     assert (api_id, "not-in-aws") in problems
     expect(cluster, api_id, "/prod/draft", 200, "v=3")
     expect(cluster, api_id, "/prod/keyed", 200, key=disabled)

@@ -52,3 +52,22 @@ class AdminClient:
         result = self.call(name, request)
         assert result.code == "OK", f"{name} {request}: {result}"
         return result.message
+
+
+class PlaintextClient(AdminClient):
+    """Calls the first control node of a cluster without TLS."""
+
+    def __init__(self, cluster):
+        self.channel = grpc.insecure_channel(cluster.ready["admin"][0].removeprefix("http://"), [("grpc.enable_http_proxy", 0)])
+        self.methods = self._reflect()
+
+    def revision(self):
+        return self.ok("Config/List", {"kind": "KIND_ACCOUNT"})["revision"]
+
+    def last_write(self):
+        """Returns the audit entry of the last change. Unlike the revision, it also shows changes that data nodes do not receive."""
+        entries = self.ok("Audit/List", {"pageSize": 5, "outcome": "done"}).get("items", [])
+        return next((one for one in entries if not one["method"].endswith("/Get")), None)
+
+    def wait_until_served(self):
+        assert self.ok("Fleet/Wait", {"revision": self.revision(), "timeoutMs": 30_000}).get("served")

@@ -146,12 +146,14 @@ def aws_proxy(upstream):
 
         def log_request(self, *_):
             server.methods.add(self.command)
+            server.requests.append(self.path)
 
     with ThreadingHTTPServer(("127.0.0.1", 0), Handler) as server:
         server.url = f"http://127.0.0.1:{server.server_port}"
         server.edits, server.throttled, server.methods, server.scopes = {}, {}, set(), set()
         server.lists, server.objects, server.downloads = {}, {}, []
         server.usage, server.invocable = {}, {}
+        server.requests = []
         threading.Thread(target=server.serve_forever, args=(0.01,), daemon=True).start()
         try:
             yield server

@@ -8,6 +8,7 @@ mod closed;
 mod credential;
 mod function;
 mod iam;
+mod migration;
 mod rollout;
 mod route_api;
 mod vpc_link;

@@ -1,0 +1,105 @@
+"""`sluice migrate aws` moves a serving stage's functions only on request, and only if they work here. The development cluster stands in for AWS."""
+
+import contextlib
+import json
+import platform
+import urllib.parse
+
+import pytest
+from lambda_support import definition, deploy, expect
+from migrate_support import Source
+from migration_pair import DaemonCluster, migration_pair
+
+KEEP = ("--functions", "keep")
+
+
+@pytest.fixture
+def pair(cluster, tmp_path):
+    with contextlib.ExitStack() as stack:
+        target = DaemonCluster(stack, tmp_path).start()
+        pair = stack.enter_context(migration_pair(cluster, target))
+        (tmp_path / "secret").write_text("lambda")
+        key = ["--access-key-id", "lambda", "--secret-access-key-file", tmp_path / "secret"]
+        target.cli("credential", "create", "lambda", *key, "--endpoint", f"lambda={pair.proxy.url}")
+        yield pair
+
+
+def serve_from_lambda(pair, integration=None, **function):
+    """Migrates a new API without its function. Returns the API's ID and the function's ARN."""
+    _, arn = Source(pair.aws.cluster, pair.proxy).create("copy", **function)
+    api_id = deploy(pair.aws.client, definition(arn, **integration or {}))
+    pair.proxy.invocable["lambda", arn] = lambda _: {"statusCode": 200, "body": json.dumps({"code": "lambda"})}
+    assert pair.run("--functions", "remote", "--api", api_id).status == 0
+    expect(pair.local.cluster, api_id, code="lambda")
+    return api_id, arn
+
+
+def assert_cannot_move(pair, api_id, reason):
+    before = pair.admin.last_write()
+    for flags in [("--dry-run",), ()]:
+        report = pair.run(*flags)
+        assert report.status == 1 and all(text in report.text for text in ("functions-cannot-move", "--functions keep", reason)), report.text
+    assert pair.admin.last_write() == before
+    expect(pair.local.cluster, api_id, code="lambda")
+
+
+def test_functions_stay_on_lambda_while_the_data_nodes_run_none(pair):
+    api_id, _ = serve_from_lambda(pair)
+    key = pair.aws.create_key(pair.aws.create_plan("prod"))
+    assert_cannot_move(pair, api_id, "not enabled on any data node")
+    assert pair.run(*KEEP).effects[f"{api_id}/prod"] == "unchanged"
+    pair.expect(200, key)
+    expect(pair.local.cluster, api_id, code="lambda")
+
+
+@pytest.mark.slow
+def test_keep_leaves_each_stage_where_it_is(pair):
+    target = pair.local.cluster
+    target.restart("--limits-functions=4")
+    moved, moved_arn = serve_from_lambda(pair)
+    remote, remote_arn = serve_from_lambda(pair)
+    assert pair.migrate("--api", moved).effects[f"{moved}/prod"] == "changed"
+    pair.aws.cluster.client("lambda").update_function_configuration(FunctionName=moved_arn, Environment={"Variables": {"COLOR": "red"}})
+    for flags in [KEEP, (*KEEP, "--overwrite")]:
+        pair.migrate(*flags)
+        expect(target, moved, code="copy", color="red")
+        expect(target, remote, code="lambda")
+    assert target.run("function", "get", remote_arn.split(":")[-1]).returncode == 1
+
+    target.cli("stage", "set", moved, "prod", "lambdaCredential=lambda")
+    pair.migrate(*KEEP)
+    expect(target, moved, code="lambda")
+
+
+@pytest.mark.slow
+@pytest.mark.parametrize("obstacle", ["runtime", "architecture", "policy", "role"])
+def test_a_function_that_would_fail_here_prevents_every_change(pair, tmp_path, obstacle):
+    if obstacle == "runtime":
+        pair.local.cluster.data.environment["PATH"] = str(tmp_path)
+    pair.local.cluster.restart("--limits-functions=4")
+    foreign = "arm64" if platform.machine() == "x86_64" else "x86_64"
+    function = {"Architectures": [foreign], "Runtime": "provided.al2023"} if obstacle == "architecture" else {}
+    integration = {"credentials": "arn:aws:iam::000000000000:role/lambda"} if obstacle == "role" else {}
+    api_id, arn = serve_from_lambda(pair, integration, **function)
+    if obstacle in ("policy", "role"):
+        Source(pair.aws.cluster, pair.proxy).allow(arn, "otherapi00/*")
+    assert_cannot_move(pair, api_id, {"runtime": "no working `node`", "architecture": foreign, "policy": "permissions", "role": "role/lambda"}[obstacle])
+
+
+@pytest.mark.slow
+def test_a_stage_stays_on_lambda_if_its_code_is_damaged(pair):
+    pair.local.cluster.restart("--limits-functions=4")
+    api_id, arn = serve_from_lambda(pair)
+    pair.proxy.edits[f"/2015-03-31/functions/{urllib.parse.quote(arn)}"] = lambda body: body["Configuration"].update(CodeSha256="A" * 43 + "=")
+    assert pair.run().status == 1
+    pair.admin.wait_until_served()
+    expect(pair.local.cluster, api_id, code="lambda")
+
+
+@pytest.mark.slow
+def test_a_new_deployment_is_checked_before_it_moves(pair):
+    api_id, _ = serve_from_lambda(pair)
+    pair.aws.api_id = api_id
+    pair.aws.add_route("new")
+    pair.aws.deploy()
+    assert_cannot_move(pair, api_id, "not enabled on any data node")
