@@ -98,6 +98,24 @@ def test_query_words_and_escapes_are_part_of_a_shape(compare, common, rare):
 
 
 @slow
+@pytest.mark.parametrize(
+    ("common", "other"),
+    [("/a?id={}&version=1", "/a?id={}&version=2"), ("/api/1/{}", "/api/2/{}"), ("/a?id={}", "/a?id={},7"), ("/a?id={}", "/a?id={}&id=7")],
+)
+def test_each_variant_of_a_shape_is_sampled(compare, common, other):
+    others = [other.format(n) for n in range(40)]
+    lines = others + [common.format(n) for n in range(40)] * 2
+    compare(lines, lambda request: Reply(body=request.is_old and request.target in others), status=1)
+    compare(lines, lambda _: Reply(body={"id": str(uuid.uuid4())}), "--min-coverage", "100")
+
+
+@slow
+def test_a_shape_with_an_unsent_variant_is_not_covered(compare):
+    lines = [f"/a?id={n}&version={n % 5}" for n in range(100)]
+    assert [compare(lines, lambda _: Reply(), "--samples", size)["coverage"] for size in "45"] == [4, 100]
+
+
+@slow
 def test_a_rare_wrong_value_is_not_noise(compare):
     route = compare(["/a"], lambda request: Reply(body={"owner": "ann" if request.is_old or request.count % 7 else "bob"}), status=8)
     assert (route["noise"], "$.owner" in "".join(route["inconclusive"])) == ({}, True)

@@ -12,6 +12,8 @@ use super::{noise::is_id, reader::Position};
 
 /// The number of compared requests that can stand for the others of their shape.
 const REPRESENTATIVES: u64 = 3;
+/// A field with at most this many values in a shape, such as `version=2`, probably selects a behaviour and is not an ID.
+const CHOICES_MAX: usize = 8;
 
 /// The index of a file, and a position in it.
 pub(super) type Source = (usize, Position);
@@ -33,6 +35,17 @@ impl Sample {
     pub(super) fn bytes(&self) -> usize {
         let headers: usize = self.headers.iter().map(|(_, value)| value.len() + 100).sum();
         2 * size_of::<Candidate>() + self.target.len() + headers + self.body.len()
+    }
+
+    /// Returns the hashes of the name and value of each path segment, query parameter and header.
+    fn fields(&self) -> impl Iterator<Item = (u64, u64)> {
+        let (path, query) = self.target.split_once('?').unwrap_or((&self.target, ""));
+        let segments = path.split('/').enumerate().map(|(index, segment)| (hash(index), hash(segment)));
+        let parameters = query.split('&').filter_map(|pair| pair.split_once('='));
+        let headers = self.headers.iter().map(|(name, value)| (name.as_str(), value.as_str()));
+        // Gateways can differ in how they pass a list or a repeated parameter.
+        let lists = (hash("&"), hash((query.contains(','), query.matches('&').count())));
+        parameters.chain(headers).map(|(name, value)| (hash(name), hash(value))).chain(segments).chain([lists])
     }
 
     /// Returns whether the request may be sent more than once.
@@ -163,11 +176,28 @@ impl Pool {
         freed
     }
 
+    /// Returns the hashes of the requests that are the most frequent for some value of a field with few values.
+    fn variants(&self) -> HashSet<u64> {
+        let mut all: Vec<_> = self.candidates.values().collect();
+        all.sort_by_key(|one| (Reverse((one.count, one.sample.succeeded)), one.hash));
+        let mut fields = HashMap::<(Shape, u64), HashMap<u64, u64>>::new();
+        for one in all {
+            for (name, value) in one.sample.fields() {
+                fields.entry((one.shape, name)).or_default().entry(value).or_insert(one.hash);
+            }
+        }
+        fields.into_values().filter(|values| values.len() <= CHOICES_MAX).flat_map(HashMap::into_values).collect()
+    }
+
     /// Selects one request of each shape, and then those that stand for the most traffic. If there are more shapes than places, half of
     /// the places go by traffic. The result is in the order of the files.
     pub(super) fn select(&self, size: usize) -> Vec<&Candidate> {
         let mut all: Vec<_> = self.candidates.values().collect();
-        all.sort_by_cached_key(|one| (Reverse((self.shapes[&one.shape], one.count, one.sample.succeeded)), one.hash));
+        let variants = self.variants();
+        all.sort_by_cached_key(|one| {
+            let is_variant = variants.contains(&one.hash);
+            (Reverse((self.shapes[&one.shape], is_variant, one.count, one.sample.succeeded)), one.hash)
+        });
         let mut shape_ranks = HashMap::new();
         let mut family_ranks = HashMap::new();
         let mut by_shape = Vec::new();
@@ -177,7 +207,8 @@ impl Pool {
             if rank == 0 {
                 by_shape.push((next_rank(&mut family_ranks, one.shape.family), one));
             }
-            let represented = if rank < REPRESENTATIVES { self.shapes[&one.shape] / REPRESENTATIVES } else { 0 };
+            let is_needed = rank < REPRESENTATIVES || variants.contains(&one.hash);
+            let represented = if is_needed { self.shapes[&one.shape] / REPRESENTATIVES } else { 0 };
             by_traffic.push(((Reverse(one.count.max(represented)), rank), one));
         }
         by_shape.sort_by_key(|(rank, _)| *rank);
@@ -202,10 +233,16 @@ impl Pool {
             }
             totals
         };
+        let mut unsent = self.variants();
+        for one in selected {
+            unsent.remove(&one.hash);
+        }
+        let incomplete: HashSet<_> = unsent.iter().map(|hash| self.candidates[hash].shape).collect();
         let selected = totals(selected);
         let covered = totals(compared).into_iter().map(|(shape, (distinct, requests))| {
             let (selected_distinct, selected_requests) = selected[&shape];
-            let others = if distinct >= REPRESENTATIVES { self.shapes[&shape] - selected_requests } else { 0 };
+            let is_represented = distinct >= REPRESENTATIVES && !incomplete.contains(&shape);
+            let others = if is_represented { self.shapes[&shape] - selected_requests } else { 0 };
             requests + others * distinct / selected_distinct
         });
         covered.sum()
