@@ -83,6 +83,13 @@ def test_each_owner_has_its_own_records(lab):
 
 
 @pytest.mark.slow
+def test_records_cannot_exceed_the_storage_of_a_team(lab):
+    member = lab.member("limited", "--max-stored-bytes=1MiB")
+    results = [change(member, put("migrationRecord", object=f"ApiKey {number}", digests="x" * 250_000)).code for number in range(5)]
+    assert results == ["OK"] * 4 + ["RESOURCE_EXHAUSTED"]
+
+
+@pytest.mark.slow
 def test_a_preview_has_the_outcome_of_its_change_and_commits_nothing(lab):
     value = "a-value-that-the-platform-has"
     assert change(lab.admin, put("apiKey", name="first", value=value)).code == "OK"

@@ -7,7 +7,8 @@ use std::collections::BTreeSet;
 use sluice_model::{
     check::usage_plan::callers::max_callers,
     day::{DAY_MS, day_of_ms},
-    limits::{ALARMS_MAX, CHECKED_TARGETS_MAX, MAPPINGS_MAX, RESTORE_BYTES_MAX},
+    limits::{ALARMS_MAX, CHECKED_TARGETS_MAX, MAPPINGS_MAX, PAGE_SIZE_MAX, RESTORE_BYTES_MAX},
+    owner::Owner,
     team_limits::{capacity, stored_bytes_max},
 };
 use sluice_proto::{
@@ -27,6 +28,7 @@ use crate::{
 };
 
 const CAPACITY_FLAG: &str = "--max-capacity-percent";
+const RECORD_BYTES_MIN: usize = 1024;
 /// The sum of `maxCallers` of which a team gets its percentage. Callers are not objects, so no other limit covers their stored usage.
 const CALLERS_CAPACITY: u64 = 5_000_000;
 /// The time for which a plan's callers count towards that limit: the longest quota period.
@@ -48,12 +50,8 @@ pub(super) fn check(
     now_ms: u64,
     rows: &[RowChange],
 ) -> Result<(), AdminError> {
-    let writes = rows.iter().filter(|change| !is_deletion(change)).filter_map(target);
-    let written: Vec<ObjectId> = writes.filter_map(|row| ObjectId::from_row(&row)).collect();
-    // Deleting from a deployed API stores a new version of its definition, which must not prevent the deletion.
-    if written.iter().all(|object| object.table == Table::Stack) {
-        return Ok(());
-    }
+    let mut writes = rows.iter().filter(|change| !is_deletion(change)).filter_map(target);
+    let written: Vec<ObjectId> = writes.clone().filter_map(|row| ObjectId::from_row(&row)).collect();
     let check = |limit: Option<u64>, unit: &str, flag: &str, measure: &dyn Fn(&StateView) -> u64| {
         let Some(limit) = limit else { return Ok(()) };
         let used = measure(after);
@@ -67,6 +65,19 @@ pub(super) fn check(
         );
         Err(AdminError::new(Reason::Capacity, message))
     };
+    if writes.any(|row| row.table() == Table::MigrationRecord) {
+        // Records outlive their objects, so they have an allowance of their own.
+        let unit = "bytes of migration records";
+        let limits =
+            [(capacity(team, RESTORE_BYTES_MAX), CAPACITY_FLAG), (stored_bytes_max(team), "--max-stored-bytes")];
+        if let Some((limit, flag)) = limits.into_iter().filter(|(limit, _)| limit.is_some()).min() {
+            check(limit, unit, flag, &|view| record_bytes(view, team))?;
+        }
+    }
+    // Deleting from a deployed API stores a new version of its definition, which must not prevent the deletion.
+    if written.iter().all(|object| object.table == Table::Stack) {
+        return Ok(());
+    }
     for (counter, maximum, unit) in MAXIMA {
         check(capacity(team, maximum), unit, CAPACITY_FLAG, &|view| view.team_usage(&team.name, counter))?;
     }
@@ -82,6 +93,21 @@ pub(super) fn check(
     }
     let unit = "bytes of configuration and code";
     check(stored_bytes_max(team), unit, "--max-stored-bytes", &|view| view.team_stored_bytes(&team.name))
+}
+
+/// Returns the size of a team's migration records. Each has a minimum size, which also limits their number.
+fn record_bytes(view: &StateView, team: &Team) -> u64 {
+    let owner = Owner::from_name(&team.name);
+    let mut total = 0;
+    let mut last_key: Option<Vec<String>> = None;
+    loop {
+        let mut page = view.migration_records(&owner, last_key.as_deref(), PAGE_SIZE_MAX as usize);
+        total += page.items.iter().map(|(_, record)| record.bytes.len().max(RECORD_BYTES_MIN) as u64).sum::<u64>();
+        if !page.more {
+            return total;
+        }
+        last_key = page.items.pop().map(|(key, _)| key);
+    }
 }
 
 fn mapping_count(view: &StateView, team: &Team, domain: &str) -> u64 {
