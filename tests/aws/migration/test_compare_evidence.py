@@ -122,6 +122,14 @@ def test_a_rare_wrong_value_is_not_noise(compare):
 
 
 @slow
+def test_noise_in_a_text_does_not_excuse_another_text(compare):
+    def respond(request):
+        return Reply(body={"text": f"{'Hello Ann' if request.is_old or request.count % 7 else 'Error'} {token()}"})
+
+    compare(["/a"], respond, status=8)
+
+
+@slow
 def test_short_random_keys_are_noise(compare):
     assert compare(["/a"], lambda _: Reply(body={token(): 1}))["result"] == "equal"
 

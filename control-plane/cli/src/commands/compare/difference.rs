@@ -242,6 +242,9 @@ impl Walk<'_> {
                 }
             });
             deviations.max_by_key(|deviation| deviation.count)
+        } else if is_constant(&counts.old) {
+            // Noise in a text of a fixed form does not excuse a text of another form.
+            counts.unknown_values()
         } else {
             texts.unanimous(texts.is_stuck() || numbers_differ(&counts) || lacks_feature())
         };
