@@ -99,7 +99,8 @@ pub(super) fn owners<'c>(review: &Review, callers: &'c Callers, function: Option
 async fn compile(session: &Session, api_id: &str, review: &mut Review) {
     let (api_id, id) = (api_id.to_owned(), "check1".to_owned());
     let deployment = Deployment { id: id.clone(), api_id: api_id.clone(), ..Deployment::default() };
-    let (stage_name, allow_missing_backends) = (super::access::TRIAL_STAGE.to_owned(), Some(true));
+    let stage_name = super::access::TRIAL_STAGE.to_owned();
+    let allow_missing_backends = Some(true);
     let stage =
         Stage { api_id: api_id.clone(), stage_name, deployment_id: id, allow_missing_backends, ..Stage::default() };
     let documents = [document::Kind::Deployment(deployment), document::Kind::Stage(stage)];

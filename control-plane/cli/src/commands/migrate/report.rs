@@ -141,6 +141,8 @@ pub(super) fn require_valid(found: impl IntoIterator<Item = impl Into<Diagnostic
 #[derive(Debug, Default)]
 pub(crate) struct Report {
     items: Vec<(Item, Effect)>,
+    /// Messages for stderr that concern no object of the source.
+    pub(super) notes: Vec<String>,
     /// In a dry run, the outcomes of the same migration to a temporary node, by kind and ID.
     trial: BTreeMap<(&'static str, String), WriteOutcome>,
 }
@@ -149,7 +151,7 @@ impl Report {
     /// Starts the report of a dry run.
     pub(super) fn after(trial: Self) -> Self {
         let outcomes = trial.into_items().map(|item| ((item.kind, item.id), item.outcome));
-        Self { items: Vec::new(), trial: outcomes.collect() }
+        Self { trial: outcomes.collect(), ..Self::default() }
     }
 
     pub(crate) fn into_items(self) -> impl Iterator<Item = Item> {
@@ -281,6 +283,7 @@ impl Report {
         ];
         sections.retain(|section| !section.is_empty());
         let diagnostics: Vec<_> = diagnostics.iter().map(diagnostic_json).collect();
+        self.notes.iter().for_each(|note| output.note(note));
         output.either(&json!({"dryRun": dry_run, "items": rows, "diagnostics": diagnostics}), &sections.join("\n\n"));
     }
 }

@@ -264,7 +264,8 @@ impl Target {
 
     /// Returns today's usage of a plan by key ID; none if the plan does not exist.
     pub(super) async fn usage(&self, plan_id: &str) -> Result<BTreeMap<String, UsageLine>, CliError> {
-        let (plan_id, mut lines) = (plan_id.to_owned(), BTreeMap::new());
+        let plan_id = plan_id.to_owned();
+        let mut lines = BTreeMap::new();
         let mut message = ListUsageRequest { plan_id, page_size: Some(PAGE_SIZE_MAX), ..ListUsageRequest::default() };
         loop {
             let reply = match usage::list(&self.session, message.clone()).await {

@@ -87,11 +87,10 @@ pub(super) async fn remove_deleted(
         migration.report.record(item, result)?;
     }
     if foreign_count > 0 && migration.selected_apis.is_empty() && !migration.records.is_known_source {
-        let mut item = Item::new("ApiKey", "*", "(earlier copies)");
-        let message =
-            format!("{foreign_count} copied keys remain, because they seem to be from another account or region");
-        item.warn(codes::NOT_IN_AWS, message, "if they were deleted in this one, delete them with `sluice key delete`");
-        migration.report.add(item, Effect::Skipped);
+        migration.report.notes.push(format!(
+            "warning: {foreign_count} keys of earlier copies remain, because they seem to be from another account or region; if \
+             they were deleted in this one, run `sluice key delete`"
+        ));
     }
     Ok(predecessors)
 }
