@@ -141,7 +141,7 @@ pub(super) fn require_valid(found: impl IntoIterator<Item = impl Into<Diagnostic
 #[derive(Debug, Default)]
 pub(crate) struct Report {
     items: Vec<(Item, Effect)>,
-    /// Messages for stderr that concern no object of the source.
+    /// Messages that concern no object of the source.
     pub(super) notes: Vec<String>,
     /// In a dry run, the outcomes of the same migration to a temporary node, by kind and ID.
     trial: BTreeMap<(&'static str, String), WriteOutcome>,
@@ -284,6 +284,9 @@ impl Report {
         sections.retain(|section| !section.is_empty());
         let diagnostics: Vec<_> = diagnostics.iter().map(diagnostic_json).collect();
         self.notes.iter().for_each(|note| output.note(note));
-        output.either(&json!({"dryRun": dry_run, "items": rows, "diagnostics": diagnostics}), &sections.join("\n\n"));
+        output.either(
+            &json!({"dryRun": dry_run, "items": rows, "diagnostics": diagnostics, "notes": self.notes}),
+            &sections.join("\n\n"),
+        );
     }
 }
