@@ -56,7 +56,7 @@ pub(super) async fn promote<R: Replica>(
         );
         return Err(AdminError::new(Reason::Members, message));
     }
-    admin.replica.may_change(Vote::Given(raft_id))?;
+    check_quorum(admin, call, Vote::Given(raft_id)).await?;
     hold(admin, call, &control.node, false).await?;
     let until = leave_by(call.deadline).min(Instant::now() + CATCH_UP_WITHIN);
     let votes = |standing: &Standing| standing.members.iter().any(|member| member.raft_id == raft_id && member.voter);
@@ -189,11 +189,19 @@ async fn control<R: Replica>(admin: &Admin<R>, call: &Call, name: &str) -> Resul
     Control::of(&admin.replica.view(), &admin.replica.standing(), name)
 }
 
+/// Fails if the change would leave too few reachable voters. A new leader needs a moment to hear from all of them.
+async fn check_quorum<R: Replica>(admin: &Admin<R>, call: &Call, vote: Vote) -> Result<(), AdminError> {
+    const FIRST_CONTACT_TIMEOUT: Duration = Duration::from_secs(1);
+    let until = leave_by(call.deadline).min(Instant::now() + FIRST_CONTACT_TIMEOUT);
+    wait_until(admin, until, |_: &Standing| admin.replica.may_change(vote).is_ok()).await?;
+    admin.replica.may_change(vote)
+}
+
 /// Demotes a voter and marks it so that the leader does not promote it again automatically.
 async fn take_vote<R: Replica>(admin: &Admin<R>, call: &Call, control: &Control) -> Result<(), AdminError> {
     let raft_id = control.node.raft_id;
     if control.votes() {
-        let may = admin.replica.may_change(Vote::Taken(raft_id));
+        let may = check_quorum(admin, call, Vote::Taken(raft_id)).await;
         may.map_err(|refused| or_promote(refused, raft_id, &admin.replica.standing(), &admin.replica.view().nodes()))?;
         if admin.replica.standing().raft_id == raft_id {
             return Err(step_down(admin, call).await);
