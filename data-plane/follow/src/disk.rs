@@ -1,7 +1,7 @@
 //! The thread that writes the last-good copy of the configuration: a full *base* file, followed by deltas.
 //!
 //! A slow or full disk never delays a change. A change that cannot be queued or written is skipped, and [`Disk::catch_up`] later rewrites
-//! the whole copy. Deltas are synced at most once a second.
+//! the whole copy. A failed write deletes the copy, so that a restart cannot undo a confirmed change. Deltas are synced at most once a second.
 
 use std::{
     fs::File,
@@ -293,11 +293,16 @@ impl Writer {
     }
 
     fn fail(&mut self, failure: &io::Error) {
-        if self.last_error.lock().unwrap_or_else(PoisonError::into_inner).replace(failure.to_string()).is_none() {
-            warn!(error = %failure, "cannot save the local copy of the configuration to disk; the node keeps serving, but \
-                                     a restart may load an older one");
-        }
         self.deltas = None;
+        // On a full disk, this also frees the space for the next attempt.
+        let reason = match self.copy.discard() {
+            Ok(()) => failure.to_string(),
+            Err(error) => format!("{failure}; a restart would load an outdated copy, which cannot be deleted: {error}"),
+        };
+        if self.last_error.lock().unwrap_or_else(PoisonError::into_inner).replace(reason.clone()).is_none() {
+            warn!(error = %reason, "cannot save the local copy of the configuration to disk; the node keeps serving, but \
+                                    needs a control node to restart");
+        }
         self.unsynced_since = None;
         self.failed_at = Some(Instant::now());
         self.wants_base.store(true, Ordering::Release);

@@ -141,6 +141,18 @@ impl LastGood {
         Ok(bytes)
     }
 
+    /// Durably deletes the saved configuration, if there is one.
+    pub(crate) fn discard(&self) -> io::Result<()> {
+        // The base goes first, because without its deltas it would be a valid older revision.
+        for name in [BASE_FILE, DELTA_FILE] {
+            match whole_file::remove(&self.directory.join(name)) {
+                Err(error) if error.kind() != io::ErrorKind::NotFound => return Err(error),
+                _ => {}
+            }
+        }
+        Ok(())
+    }
+
     /// Opens the delta file for appending.
     pub(crate) fn deltas(&self) -> io::Result<File> {
         OpenOptions::new().append(true).create(true).mode(FILE_MODE).open(self.directory.join(DELTA_FILE))

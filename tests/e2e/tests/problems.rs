@@ -88,6 +88,10 @@ async fn a_data_node_reports_its_full_disk_and_saves_what_it_missed() {
     // The variable makes the change too large for the rest of the file's last block.
     let create = ["function", "create", "hello", "--zip-file", &source, "--variable", &format!("PADDING={:04000}", 0)];
     drop(cli.text(&[&create[..], &["--runtime", "nodejs20.x", "--handler", "index.handler"]].concat()));
+    // This API is too large for the space that the deletion of the saved configuration frees.
+    let paths: Vec<_> = (0..300).map(|number| format!("/{number:0100}")).collect();
+    let large = import(&cli, &mock(&files, "large", &paths.iter().map(String::as_str).collect::<Vec<_>>()), &[]);
+    drop(cli.text(&["api", "deploy", &large, "--stage", "prod"]));
     drop(cli.text(&["stage", "delete", &api, "revoked", "--yes"]));
     // The node runs as root, which entering the volume's namespace requires.
     let as_root = "functions-run-as-root";

@@ -379,7 +379,7 @@ pub const CONFIGURATION_NOT_COMPILED: Metric = metric(
 pub const LAST_GOOD_STALE: Metric = metric(
     "sluice_last_good_stale",
     Unit::Count,
-    "1 while the configuration cannot be saved to disk, so that a restart may load an older one, otherwise 0",
+    "1 while the configuration cannot be saved to disk, so that a restart needs a control node, otherwise 0",
     &[],
 );
 /// 1 while connected to a control node, otherwise 0.

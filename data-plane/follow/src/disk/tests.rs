@@ -140,6 +140,26 @@ fn a_failed_base_write_is_retried_with_the_next_change() {
 }
 
 #[test]
+fn a_failed_write_leaves_no_older_revision_to_restart_from() {
+    let directory = tempfile::tempdir().unwrap();
+    let open = || LastGood::open(directory.path()).unwrap();
+    let disk = Disk::start(open(), Start::Nothing, Counter::noop(), ThreadMode::Shared).unwrap();
+    let mut node = node();
+    node.change(&disk, 10);
+    assert!(open().load("cluster").is_some());
+
+    let deltas = directory.path().join("last-good.delta");
+    std::fs::remove_file(&deltas).unwrap();
+    std::os::unix::fs::symlink("/dev/full", &deltas).unwrap();
+    node.change(&disk, 10);
+    assert!(disk.last_error().is_some());
+    assert!(!open().exists());
+
+    disk.catch_up(|| node.base());
+    assert_eq!(open().load("cluster").unwrap().replica.digest(), node.rows.digest());
+}
+
+#[test]
 fn failed_and_skipped_changes_are_saved_without_another_change() {
     let directory = tempfile::tempdir().unwrap();
     let open = || LastGood::open(directory.path()).unwrap();

@@ -104,8 +104,8 @@ problem_codes! {
              shared health checks or rate-based rules.",
             "let the node reach the gRPC port of every control node";
         LAST_GOOD_STALE = "last-good-stale":
-            "A data node cannot save its configuration. It serves the current one, but a restart without a control \
-             node would load an older one. It retries every 5 s.",
+            "A data node cannot save its configuration. It serves the current one, but has deleted its outdated \
+             copy, so it needs a control node to restart. It retries every 5 s.",
             "free space in the node's data directory, or repair it; the node retries by itself";
         CONFIGURATION_NOT_COMPILED = "configuration-not-compiled":
             "A data node cannot load the current revision, and serves an older one.",

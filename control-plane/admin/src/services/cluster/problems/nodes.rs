@@ -135,7 +135,8 @@ fn local_faults(at: &str, health: &NodeHealth) -> Vec<Diagnostic> {
     let faults = [
         (!health.last_good_error.is_empty()).then(|| {
             let reason = &health.last_good_error;
-            let message = format!("the node cannot save its configuration, so a restart may undo changes: {reason}");
+            let message =
+                format!("the node cannot save its configuration, so it needs a control node to restart: {reason}");
             codes::LAST_GOOD_STALE.error(at, message)
         }),
         health.low_disk_mib.map(|mib| low_disk(at, mib)),
