@@ -26,6 +26,7 @@ use crate::{
     control_nodes::ControlNodes,
     drain::{DrainState, NodeCommand},
     error::FollowError,
+    first_contact::{self, FirstContact},
     last_good::LastGood,
     limits::{
         self, BucketRegistry, FinalSettlement, Keepalives, LeaderConnector, LimitTransport, QuotaWatcher, RateTask,
@@ -57,6 +58,7 @@ pub struct Follower {
     orders: watch::Receiver<NodeCommand>,
     drain_state: watch::Sender<DrainState>,
     config_status: watch::Receiver<ConfigStatus>,
+    first_contact: watch::Receiver<FirstContact>,
     health: watch::Sender<NodeHealth>,
     buckets: Option<Arc<BucketRegistry>>,
     tests: Option<mpsc::Receiver<TestInvocation>>,
@@ -176,6 +178,7 @@ impl Follower {
         let (drain_state, drain_receiver) = watch::channel(DrainState::Serving);
         let (testing, tests) = mpsc::channel(TESTS_MAX);
         let status = Arc::new(status);
+        let (contact_sender, first_contact) = watch::channel(FirstContact::Pending);
         let connector = Connector {
             settings,
             wire,
@@ -183,6 +186,7 @@ impl Follower {
             config_status: config_status.clone(),
             health: health.clone(),
             status,
+            first_contact: contact_sender,
             followed,
             order,
             drain_state: drain_receiver,
@@ -196,6 +200,7 @@ impl Follower {
             orders,
             drain_state,
             config_status,
+            first_contact,
             health,
             buckets: None,
             tests: Some(tests),
@@ -303,6 +308,11 @@ impl Follower {
     pub async fn configured(&self) {
         // An error means that the follower has stopped.
         let _ = self.config_status.clone().wait_for(|status| status.revision.is_some()).await;
+    }
+
+    /// Waits until the node has the revision that the cluster had at its start, or has tried every control node in vain. Cancel safe.
+    pub async fn caught_up(&self) {
+        first_contact::caught_up(self.first_contact.clone(), self.config_status.clone()).await;
     }
 
     /// Watches the cluster's commands to serve, drain or leave.

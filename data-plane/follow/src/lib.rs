@@ -30,6 +30,7 @@ mod disk;
 mod drain;
 mod error;
 mod fail_point;
+mod first_contact;
 mod follower;
 mod holding;
 mod last_good;

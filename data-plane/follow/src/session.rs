@@ -33,6 +33,7 @@ use tracing::{info, warn};
 use crate::{
     compiler::{ConfigStatus, Outcome, Work},
     drain::{DrainState, NodeCommand},
+    first_contact::FirstContact,
     holding::UpdateError,
     meters::Meters,
     settings::FollowSettings,
@@ -85,6 +86,7 @@ pub(crate) struct SessionContext<'a> {
     pub(crate) own: LocalNode<'a>,
     pub(crate) work: &'a mpsc::Sender<Work>,
     pub(crate) config_status: watch::Receiver<ConfigStatus>,
+    pub(crate) first_contact: &'a watch::Sender<FirstContact>,
     pub(crate) health: &'a watch::Sender<NodeHealth>,
     pub(crate) order: &'a watch::Sender<NodeCommand>,
     pub(crate) drain_state: watch::Receiver<DrainState>,
@@ -285,7 +287,11 @@ impl Session<'_> {
                 self.queue_work(Work::SnapshotEnd { digest: end.digest, rows: end.rows, reply }).await
             }
             Kind::Behind(_) => Err(EndReason::Behind),
-            Kind::Beat(beat) => self.compare_digests(&beat),
+            Kind::Beat(beat) => {
+                let number = beat.revision.as_ref().map_or(0, |revision| revision.number);
+                FirstContact::Revision(number).report(self.context.first_contact);
+                self.compare_digests(&beat)
+            }
             Kind::Detached(_) if self.context.config_status.borrow().revision.is_some() => Err(EndReason::Detached),
             Kind::Detached(_) => Ok(()),
             Kind::Drain(drain) => {

@@ -16,6 +16,7 @@ use super::{FollowStatus, STOP_REPORT_TIMEOUT};
 use crate::{
     compiler::{ConfigStatus, Work},
     drain::{DrainState, NodeCommand},
+    first_contact::FirstContact,
     meters::Meters,
     outage::Outage,
     session::{self, EndReason, LocalNode},
@@ -37,6 +38,7 @@ pub(super) struct Connector<W: SyncTransport> {
     pub(super) config_status: watch::Receiver<ConfigStatus>,
     pub(super) health: watch::Sender<NodeHealth>,
     pub(super) status: Arc<watch::Sender<FollowStatus>>,
+    pub(super) first_contact: watch::Sender<FirstContact>,
     /// Publishes the current control node connection.
     pub(super) followed: watch::Sender<Option<W::Connection>>,
     pub(super) order: watch::Sender<NodeCommand>,
@@ -85,6 +87,7 @@ impl<W: SyncTransport> Connector<W> {
                     EndReason::Stopped => return,
                     EndReason::Removed => {
                         self.status.send_modify(|status| status.removed = true);
+                        FirstContact::Failed.report(&self.first_contact);
                         return self.work.closed().await;
                     }
                     EndReason::Behind | EndReason::Detached => {
@@ -107,6 +110,10 @@ impl<W: SyncTransport> Connector<W> {
                 }
             }
             if attempts == candidates.len() {
+                // The list is empty until the last-good copy is loaded, if only that names the control nodes.
+                if attempts > 0 {
+                    FirstContact::Failed.report(&self.first_contact);
+                }
                 backoff.wait().await;
             }
         }
@@ -135,6 +142,7 @@ impl<W: SyncTransport> Connector<W> {
             own,
             work,
             config_status,
+            first_contact: &self.first_contact,
             health: &self.health,
             order,
             drain_state,

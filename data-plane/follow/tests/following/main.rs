@@ -139,6 +139,39 @@ fn a_restarted_node_serves_its_saved_copy_and_reports_its_revision() {
 }
 
 #[test]
+fn a_restarted_node_has_caught_up_once_it_has_the_changes_that_it_missed() {
+    run(async {
+        let directory = tempfile::tempdir().unwrap();
+        let mut control = FakeControl::start().await;
+        let first = State::new(5).put(Table::KeyView, b"k", key("k", 1));
+        let (running, _session) = start_synced(&mut control, directory.path(), &first).await;
+        running.stop().await;
+
+        let restarted = follower(directory.path(), &[&control.address]);
+        let mut session = control.welcomed().await;
+        let second = first.without(Table::KeyView, b"k");
+        session.send_message(second.beat()).await;
+        session.applied().await;
+        assert!(tokio::time::timeout(Duration::from_millis(200), restarted.caught_up()).await.is_err());
+        session.delta(&first, &second).await;
+        restarted.caught_up().await;
+        assert_eq!(restarted.cell().load().unwrap().snapshot.key_count(), 0);
+        restarted.stop().await;
+    });
+}
+
+#[test]
+fn a_node_does_not_wait_to_catch_up_with_control_nodes_that_are_down() {
+    run(async {
+        let directory = tempfile::tempdir().unwrap();
+        let alone = follower(directory.path(), &["127.0.0.1:1"]);
+        alone.caught_up().await;
+        assert_eq!(served(&alone.cell()), None);
+        alone.stop().await;
+    });
+}
+
+#[test]
 fn a_mismatched_delta_changes_nothing_and_triggers_a_resync() {
     run(async {
         let directory = tempfile::tempdir().unwrap();

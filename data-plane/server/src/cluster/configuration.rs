@@ -46,6 +46,8 @@ const REJOIN_TIMEOUT: Duration = Duration::from_secs(10);
 /// How long a starting node waits for its configuration before it accepts connections. Clients wait in the listen backlog until then, and
 /// get error responses afterwards if the configuration is still missing.
 const CONFIGURED_WITHIN: Duration = Duration::from_secs(2);
+/// How long a starting node may take to receive the changes that it has missed. Its saved configuration could admit a revoked key.
+const CATCH_UP_TIMEOUT: Duration = Duration::from_secs(6);
 /// The file that lists the control node addresses from the last join, one per line.
 const CONTROL_FILE: &str = "control";
 
@@ -171,6 +173,9 @@ impl Configuration {
         info!(node_id = %follow.node_id, cluster_id = %follow.cluster_id, "receiving configuration updates from the \
             cluster");
         let mut follower = Follower::start(follow, dialer, renewal, metrics)?;
+        if timeout(CATCH_UP_TIMEOUT, follower.caught_up()).await.is_err() {
+            warn!("starting without the cluster's current configuration, because no control node has sent it in time");
+        }
         if timeout(CONFIGURED_WITHIN, follower.configured()).await.is_err() {
             warn!("no configuration yet; responding with 503 until a control node sends one");
         }
