@@ -1,6 +1,7 @@
 //! Finds the data nodes that may still serve a configuration from before a change.
 //!
-//! A node is stale unless it has confirmed the revision or is known not to run. That includes a node that was cut off a moment ago.
+//! A node is stale unless it has confirmed the revision or never had a configuration. That includes a node that was cut off a moment ago,
+//! and a stopped one, which cannot report a restart while it is cut off.
 
 use std::time::{Duration, Instant};
 
@@ -70,11 +71,11 @@ fn reason(line: &NodeLine, number: u64, is_locked_out: bool) -> Option<&'static 
         return None;
     }
     match (line.state.as_str(), line.presence.as_str()) {
-        ("stopped", _) | ("gone", "joined") => None,
-        // Such a node could not report that it was started again.
+        ("gone", "joined") => None,
         ("gone", _) if is_locked_out => Some("certificate-invalid"),
         ("gone", "missing") => Some("missing"),
-        ("gone", "stopped" | "") => None,
+        ("stopped", _) | ("gone", "stopped") => Some("stopped"),
+        ("gone", "") => None,
         _ if line.applied_number >= number => Some("broken"),
         _ => Some(UNCONFIRMED),
     }
@@ -95,7 +96,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_node_is_stale_unless_it_has_confirmed_the_revision_or_does_not_run() {
+    fn a_node_is_stale_unless_it_has_confirmed_the_revision_or_never_served() {
         for (state, presence, applied_number, is_locked_out, expected) in [
             ("serving", "serving", 5, false, None),
             ("serving", "serving", 4, false, Some("unconfirmed")),
@@ -104,7 +105,8 @@ mod tests {
             ("gone", "serving", 4, false, Some("unconfirmed")),
             ("gone", "missing", 4, false, Some("missing")),
             ("gone", "missing", 5, false, None),
-            ("gone", "stopped", 4, false, None),
+            ("gone", "stopped", 4, false, Some("stopped")),
+            ("gone", "stopped", 5, false, None),
             ("gone", "stopped", 4, true, Some("certificate-invalid")),
             ("gone", "joined", 0, true, None),
             ("gone", "", 0, false, None),
