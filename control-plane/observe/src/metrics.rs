@@ -117,6 +117,7 @@ impl ValidatedQuery {
             supports_variants: true,
             supports_functions: true,
             stored_from_ms: stored_from.map(|second| second * 1_000),
+            ..GetMetricsReply::default()
         }
     }
 

@@ -7,7 +7,7 @@ use std::{
 };
 
 use prost::Message as _;
-use sluice_identity::{Channel, TeamMembership};
+use sluice_identity::{Channel, NodeRole, TeamMembership};
 use sluice_model::owner::Owner;
 use sluice_proto::telemetry::{
     Asker, GetFramesReply, GetFramesRequest, GetLinesReply, GetLinesRequest, GetSumsReply, GetSumsRequest, TeamFilter,
@@ -92,6 +92,13 @@ impl ClusterQuerier {
         ids.retain(|id| view.owns(table, id));
         ids.sort_unstable();
         Some(TeamFilter { ids, owner_id })
+    }
+
+    /// Returns the control nodes that were removed after `from_ms`. Their records are not copied to other nodes.
+    pub(crate) fn removed_since(&self, from_ms: u64) -> Vec<String> {
+        let mut removed = self.raft.view().removed_nodes();
+        removed.retain(|node| node.role == NodeRole::Control.as_str() && node.removed_ms > from_ms);
+        removed.into_iter().map(|node| node.id).collect()
     }
 
     /// Returns a client for each control node, starting with this one.

@@ -70,7 +70,8 @@ impl ClusterQuerier {
         validated.spec.template.set_asker(self.origin);
         validated.spec.template.team_filter = team_filter.or(validated.spec.template.team_filter.take());
         let result = query::run(self.all().await, &validated.spec, now_ms).await?;
-        Ok(validated.reply(result))
+        let removed_nodes = self.removed_since(validated.spec.times.from.saturating_mul(1_000));
+        Ok(GetMetricsReply { removed_nodes, ..validated.reply(result) })
     }
 }
 

@@ -35,7 +35,8 @@ impl Logs for ClusterQuerier {
         let team_filter = self.team_filter(&request, Table::RestApi);
         let parsed = parse(request.into_inner(), &self.this().inner.settings.cluster_id)?;
         let log_query = LogQuery::new(GetLinesRequest { team_filter, ..parsed }, self.this().inner.now_ms());
-        run_query(self.all().await, &log_query).await.map(Response::new)
+        let reply = run_query(self.all().await, &log_query).await?;
+        Ok(Response::new(QueryLogsReply { removed_nodes: self.removed_since(log_query.request.from_ms), ..reply }))
     }
 }
 
@@ -43,7 +44,8 @@ async fn run_query(clients: Vec<StoreClient>, log_query: &LogQuery) -> Result<Qu
     let (MergedPage { lines, next_cursor, more, .. }, unreachable) = read_page(&clients, log_query).await?;
     let next_page_token =
         next_cursor.map(|next_cursor| URL_SAFE_NO_PAD.encode(next_cursor.encode_to_vec())).unwrap_or_default();
-    Ok(QueryLogsReply { items: lines.into_iter().map(line).collect(), next_page_token, more, unreachable })
+    let items = lines.into_iter().map(line).collect();
+    Ok(QueryLogsReply { items, next_page_token, more, unreachable, ..QueryLogsReply::default() })
 }
 
 /// Sends the query to each control node and merges the responses. Also returns the nodes that did not respond.

@@ -159,6 +159,7 @@ impl Metrics {
                 "items": lines.items,
                 "nextToken": token,
                 "unreachable": reply.unreachable,
+                "removedNodes": reply.removed_nodes,
                 "missingFrames": reply.missing_frames,
             }));
             return Ok(());
@@ -174,6 +175,10 @@ impl Metrics {
         if !reply.unreachable.is_empty() {
             let who = reply.unreachable.join(", ");
             session.output.note(&format!("{who} did not respond: metrics stored only there are missing"));
+        }
+        if !reply.removed_nodes.is_empty() {
+            let nodes = reply.removed_nodes.join(", ");
+            session.output.note(&format!("metrics stored only on these removed control nodes are missing: {nodes}"));
         }
         if reply.missing_frames > 0 {
             let missing = counted(usize::try_from(reply.missing_frames).unwrap_or(usize::MAX), "report");

@@ -68,6 +68,7 @@ async fn load(source: &MetricsSource, stages: &[Stage], now_ms: u64) -> Result<G
         let page = query(request.clone()).await.map_err(|status| status.message().to_owned())?;
         all.items.extend(page.items);
         all.unreachable.extend(page.unreachable);
+        all.removed_nodes = page.removed_nodes;
         all.missing_frames = all.missing_frames.max(page.missing_frames);
         all.stored_from_ms = page.stored_from_ms;
         if page.next_page_token.is_empty() {
@@ -106,6 +107,9 @@ fn count(
         (None, None) => Some("no metrics are stored".to_owned()),
         (None, Some(from_ms)) if from_ms > created_ms.max(now_ms.saturating_sub(SPAN_MS)) => {
             Some(format!("the stored metrics reach back only {} h", now_ms.saturating_sub(from_ms).div_ceil(3_600_000)))
+        }
+        _ if !metrics.removed_nodes.is_empty() => {
+            Some(format!("the metrics of the removed control node {} are missing", metrics.removed_nodes.join(", ")))
         }
         _ if metrics.missing_frames > 0 => {
             Some(format!("{} s of data nodes' metrics are missing", metrics.missing_frames))

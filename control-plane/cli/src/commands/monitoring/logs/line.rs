@@ -39,6 +39,13 @@ pub(super) fn warn_unreachable(unreachable: &[String]) {
     }
 }
 
+/// Warns about removed control nodes, in every output format.
+pub(super) fn warn_removed(nodes: &[String]) {
+    if !nodes.is_empty() {
+        print_note(&format!("log lines stored only on these removed control nodes are missing: {}", nodes.join(", ")));
+    }
+}
+
 /// Counts of lost log lines, per data node.
 #[derive(Debug, Default)]
 pub(super) struct LogLosses {

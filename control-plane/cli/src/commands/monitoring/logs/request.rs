@@ -89,6 +89,7 @@ async fn stored_lines(session: &Session, filter: &QueryLogsRequest, log: Log) ->
         lines.extend(reply.items);
         if !reply.more {
             line::warn_unreachable(&reply.unreachable);
+            line::warn_removed(&reply.removed_nodes);
             return Ok(lines);
         }
         message.page_token = Some(reply.next_page_token);
