@@ -175,6 +175,7 @@ async fn only_a_retained_revision_can_be_restored_from_the_log() {
     let path = fixture::route(&api, "prod", "/one");
     wait_for_status(&data, &path, 200).await;
     let served = number(&cli);
+    drop(cli.json(&["api", "create", "undeployed"]));
     drop(cli.text(&["api", "delete", &api, "--yes"]));
     drop(cli.text(&["key", "delete", id(&first), "--yes"]));
     eventually("the api is gone", || async {
@@ -188,6 +189,7 @@ async fn only_a_retained_revision_can_be_restored_from_the_log() {
 
     let restored = cli.json(&["cluster", "restore", "--to", &served.to_string(), "--yes"]);
     assert!(restored["revision"]["number"].as_u64() > window["to"]["revision"]["number"].as_u64(), "{restored}");
+    assert_eq!(restored["warnings"][0]["code"], "changes-retained", "{restored}");
     wait_for_status(&data, &path, 200).await;
     assert_eq!(cli.json(&["key", "get", id(&first), "--show-value"])["value"], first["value"]);
     drop(cli.json(&["cluster", "restore", "--to", &early.to_string(), "--yes"]));
