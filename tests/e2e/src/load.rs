@@ -238,7 +238,13 @@ fn describe(id: &str, text: &str) -> Operation {
 }
 
 fn delete(id: &str) -> Operation {
-    Operation { kind: Some(operation::Kind::Delete(Delete { target: key_ref(id), expected_version: None })) }
+    Operation {
+        kind: Some(operation::Kind::Delete(Delete {
+            target: key_ref(id),
+            expected_version: None,
+            ..Delete::default()
+        })),
+    }
 }
 
 #[cfg(test)]

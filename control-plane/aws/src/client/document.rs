@@ -75,6 +75,6 @@ pub(crate) fn delete<D: Document>(ids: &[&str]) -> Operation {
 }
 
 pub(super) fn delete_expecting<D: Document>(ids: &[&str], expected_version: Option<u64>) -> Operation {
-    let delete = Delete { target: Some(reference::<D>(ids)), expected_version };
+    let delete = Delete { target: Some(reference::<D>(ids)), expected_version, ..Delete::default() };
     Operation { kind: Some(operation::Kind::Delete(delete)) }
 }

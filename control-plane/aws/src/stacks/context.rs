@@ -265,6 +265,11 @@ impl Context {
         self.stack.status.is_rollback()
     }
 
+    /// Returns whether the operation that created the resource has not succeeded, or not yet.
+    pub(crate) fn is_creation_unconfirmed(&self) -> bool {
+        self.instance.created_epoch == self.stack.epoch
+    }
+
     /// Returns the number that an update of the stack shares with its rollback.
     pub(crate) fn epoch(&self) -> u64 {
         self.stack.epoch

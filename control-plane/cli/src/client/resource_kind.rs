@@ -161,7 +161,7 @@ impl ResourceKind {
         let id = ids.last().copied().unwrap_or_default();
         let what = if named == id { format!("{} {id}", self.word) } else { format!("{} {id} ({named})", self.word) };
         session.consent(consent, &format!("delete {what}"))?;
-        let delete = Delete { target: Some(self.named(ids)), expected_version: None };
+        let delete = Delete { target: Some(self.named(ids)), expected_version: None, ..Delete::default() };
         let reply = session.change(vec![operation::Kind::Delete(delete)]).await;
         let reply = reply.map_err(|failure| self.with_list_hint(failure, ids))?;
         let document = with_warnings(json!({"deleted": {"kind": self.word, "ids": ids}}), &reply);

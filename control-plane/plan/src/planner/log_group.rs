@@ -9,6 +9,7 @@ use sluice_model::{
     log_group::{FUNCTION_GROUP_PREFIX, RETENTION_DAYS_MAX, function_groups, row_key},
 };
 use sluice_proto::{
+    admin::Delete,
     model::{Function, LogGroup, LogResourcePolicy},
     raft::{LogDeletion, PutRow, RowChange, Table},
 };
@@ -69,12 +70,12 @@ impl Planner<'_> {
 
     /// Returns the row changes that mark a log group's events as deleted, or none below feature level 3. Fails if deletion protection is
     /// on.
-    pub(super) fn log_event_deletion(&self, key: &[String]) -> Result<Vec<RowChange>, AdminError> {
+    pub(super) fn log_event_deletion(&self, key: &[String], delete: &Delete) -> Result<Vec<RowChange>, AdminError> {
         if read::find::<LogGroup>(self.view, key).is_some_and(|found| found.document.deletion_protection_enabled()) {
             let message = "the log group has deletion protection enabled";
             return Err(AdminError::invalid("deletionProtectionEnabled", message, "disable it first"));
         }
-        if !self.can_delete_events() {
+        if delete.retain_log_events || !self.can_delete_events() {
             return Ok(Vec::new());
         }
         let mut rows = self.obsolete_log_deletions(key);

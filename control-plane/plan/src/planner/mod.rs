@@ -378,7 +378,7 @@ impl<'a> Planner<'a> {
         }
         let mut rows = match kind {
             Kind::Resource => self.below_resource(&key)?,
-            Kind::LogGroup => self.log_event_deletion(&key)?,
+            Kind::LogGroup => self.log_event_deletion(&key, delete)?,
             Kind::Model => self.model_is_free(&key).map(|()| Vec::new())?,
             Kind::RequestValidator => self.request_validator_is_free(&key).map(|()| Vec::new())?,
             Kind::Authorizer => self.authorizer_is_free(&key).map(|()| Vec::new())?,

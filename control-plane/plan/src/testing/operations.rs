@@ -24,7 +24,7 @@ pub(crate) fn patch(kind: Kind, ids: &[&str], operations: &[(&str, &str, &str)])
 }
 
 pub(crate) fn delete(kind: Kind, ids: &[&str]) -> Operation {
-    let delete = Delete { target: Some(named(kind, ids)), expected_version: None };
+    let delete = Delete { target: Some(named(kind, ids)), expected_version: None, ..Delete::default() };
     Operation { kind: Some(operation::Kind::Delete(delete)) }
 }
 

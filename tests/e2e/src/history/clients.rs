@@ -181,5 +181,5 @@ fn put(key: usize, value: Value, expected: Version) -> operation::Kind {
 
 fn delete(key: usize) -> operation::Kind {
     let target = Some(Ref { kind: ResourceKind::UsagePlan.into(), ids: vec![id(key)] });
-    operation::Kind::Delete(Delete { target, expected_version: None })
+    operation::Kind::Delete(Delete { target, expected_version: None, ..Delete::default() })
 }

@@ -133,7 +133,7 @@ pub(super) async fn delete<E: Entity>(
         return Err(super::errors::delete_conflict(reason).into());
     }
     let target = Some(reference::<E>(&[E::addressed_name(members)?]));
-    let kind = Some(operation::Kind::Delete(Delete { target, expected_version: Some(version) }));
+    let kind = Some(operation::Kind::Delete(Delete { target, expected_version: Some(version), ..Delete::default() }));
     admin.change(vec![Operation { kind }]).await.map(drop).map_err(|error| with_aws_message::<E>(error, members))
 }
 

@@ -108,7 +108,11 @@ async fn delete<D: Resource>(call: Call) -> Result<()> {
     let common: Common = call.input.members()?;
     let found = common.find::<D>(&call.admin).await?;
     check_lock_token(&found.document, &common)?;
-    let delete = Delete { target: Some(reference::<D>(&[found.document.id()])), expected_version: Some(found.version) };
+    let delete = Delete {
+        target: Some(reference::<D>(&[found.document.id()])),
+        expected_version: Some(found.version),
+        ..Delete::default()
+    };
     call.admin.change(vec![admin::Operation { kind: Some(operation::Kind::Delete(delete)) }]).await.map(drop)
 }
 

@@ -1,12 +1,18 @@
 //! Log groups and alarms.
 
 use serde_json::json;
-use sluice_proto::model::Kind;
+use sluice_proto::{
+    admin::{Delete, Operation, operation},
+    model::{Kind, Ref},
+};
+use tonic::Code;
 
 use super::{
-    row::{ROW, Row, Update},
+    row::{Lifecycle, ROW, Row, Update},
     shape::{Shape, shape},
+    step::{Result, Step, unless_missing},
 };
+use crate::{client::stored_name, stacks::resource_type::Physical};
 
 pub(super) const ROWS: &[Row] = &[
     Row {
@@ -28,6 +34,7 @@ pub(super) const ROWS: &[Row] = &[
         after_create: |step| {
             Vec::from_iter(step.members.get("retentionInDays").map(|_| step.request("PutRetentionPolicy")))
         },
+        lifecycle: &LogGroup,
         ..ROW
     },
     Row {
@@ -62,3 +69,27 @@ pub(super) const ROWS: &[Row] = &[
         ..ROW
     },
 ];
+
+struct LogGroup;
+
+#[tonic::async_trait]
+impl Lifecycle for LogGroup {
+    async fn delete(&self, step: &Step<'_>, _: &Physical) -> Result<()> {
+        delete_log_group(step).await
+    }
+}
+
+/// Deletes the resource's log group. Undoing its creation leaves the events, because a function or stage can have written them earlier.
+pub(super) async fn delete_log_group(step: &Step<'_>) -> Result<()> {
+    let request = step.request("DeleteLogGroup");
+    if !step.context.is_creation_unconfirmed() {
+        return unless_missing(step.call(request).await).map(drop);
+    }
+    let admin = step.authorize(request)?.admin;
+    let target = Ref { kind: Kind::LogGroup.into(), ids: vec![stored_name(&step.text("LogGroupName"))] };
+    let delete = Delete { target: Some(target), expected_version: None, retain_log_events: true };
+    match admin.change(vec![Operation { kind: Some(operation::Kind::Delete(delete)) }]).await {
+        Err(error) if !error.is(Code::NotFound) => Err(step.error(error)),
+        _ => Ok(()),
+    }
+}

@@ -298,7 +298,7 @@ impl Target {
 }
 
 pub(super) fn deletion(kind: Kind, ids: &[&str]) -> operation::Kind {
-    operation::Kind::Delete(Delete { target: Some(reference(kind, ids)), expected_version: None })
+    operation::Kind::Delete(Delete { target: Some(reference(kind, ids)), expected_version: None, ..Delete::default() })
 }
 
 fn reference(kind: Kind, ids: &[&str]) -> Ref {

@@ -6,9 +6,10 @@ use serde_json::{Value, json};
 use crate::stacks::{
     resource_type::{Physical, ResourceType},
     resources::{
+        monitoring::delete_log_group,
         row::{Lifecycle, ROW, Row, Update},
         shape::{Shape, shape},
-        step::{Result, Step, unless_missing},
+        step::{Result, Step},
     },
 };
 
@@ -92,7 +93,7 @@ impl Lifecycle for LogRetention {
 
     async fn delete(&self, step: &Step<'_>, _: &Physical) -> Result<()> {
         if step.text("RemovalPolicy") == "destroy" {
-            unless_missing(step.call(step.request("DeleteLogGroup")).await)?;
+            delete_log_group(step).await?;
         }
         Ok(())
     }

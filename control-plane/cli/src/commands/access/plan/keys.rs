@@ -43,7 +43,8 @@ pub(crate) async fn add(session: &Session, plan: &str, key: &str) -> Result<(), 
 pub(crate) async fn remove(session: &Session, plan: &str, key: &str, consent: Confirmation) -> Result<(), CliError> {
     let (plan_id, key_id) = ids(session, plan, key).await?;
     session.consent(consent, &format!("remove key {key} from plan {plan}"))?;
-    let delete = Delete { target: Some(PLAN_KEY.named(&[&plan_id, &key_id])), expected_version: None };
+    let delete =
+        Delete { target: Some(PLAN_KEY.named(&[&plan_id, &key_id])), expected_version: None, ..Delete::default() };
     let reply = session.change(vec![operation::Kind::Delete(delete)]).await;
     let reply = reply.map_err(|failure| match failure.code.as_str() {
         "not-found" => CliError { message: format!("key {key} is not in plan {plan}"), ..failure },

@@ -147,7 +147,11 @@ pub(super) async fn delete_all(session: &Session, portal: &str) -> Result<(), Cl
         if items.is_empty() {
             return Ok(());
         }
-        let deletions = items.into_iter().map(|stored| Delete { target: stored.r#ref, expected_version: None });
+        let deletions = items.into_iter().map(|stored| Delete {
+            target: stored.r#ref,
+            expected_version: None,
+            ..Delete::default()
+        });
         session.change(deletions.map(operation::Kind::Delete).collect()).await?;
     }
 }

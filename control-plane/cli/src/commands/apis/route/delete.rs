@@ -62,10 +62,14 @@ impl Delete {
         let ids = [api_id.as_str(), deleted.resource_id.as_str(), route.method.as_str()];
         let delete = match emptied.last() {
             // This deletes the whole subtree. The version protects a route that was added to it in the meantime.
-            Some(top) => {
-                admin::Delete { target: Some(RESOURCE.named(&[&api_id, &top.id])), expected_version: Some(version) }
+            Some(top) => admin::Delete {
+                target: Some(RESOURCE.named(&[&api_id, &top.id])),
+                expected_version: Some(version),
+                ..admin::Delete::default()
+            },
+            None => {
+                admin::Delete { target: Some(METHOD.named(&ids)), expected_version: None, ..admin::Delete::default() }
             }
-            None => admin::Delete { target: Some(METHOD.named(&ids)), expected_version: None },
         };
         let reply = session.change(vec![operation::Kind::Delete(delete)]).await?;
         let paths: Vec<_> = emptied.iter().map(|resource| &resource.path).collect();

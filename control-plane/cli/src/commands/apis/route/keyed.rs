@@ -121,7 +121,11 @@ impl KeyedRoute<'_> {
         let integration = Some(&route.integration_id)
             .filter(|id| !id.is_empty() && others.iter().all(|other| other.integration_id != **id));
         let delete = |kind: &ResourceKind, id: &str| {
-            operation::Kind::Delete(Delete { target: Some(kind.named(&[self.api_id, id])), expected_version: None })
+            operation::Kind::Delete(Delete {
+                target: Some(kind.named(&[self.api_id, id])),
+                expected_version: None,
+                ..Delete::default()
+            })
         };
         let mut operations = vec![delete(&ROUTE, &route.route_id)];
         operations.extend(integration.map(|id| delete(&INTEGRATION, id)));
