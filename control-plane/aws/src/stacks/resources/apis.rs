@@ -5,7 +5,7 @@ mod definition;
 use serde_json::{Value, json};
 use sluice_proto::model::Kind;
 
-use self::definition::import_request;
+use self::definition::{import_request, reopen_http_endpoint, restore_removed_settings};
 use super::{
     http_routes::{INTEGRATION, ROUTE},
     row::{Lifecycle, ROW, Row, Update},
@@ -148,12 +148,16 @@ impl Lifecycle for Api {
             let members = json!({"target": target, "routeKey": route_key, "credentialsArn": role});
             step.call(step.bare_request("UpdateApi").members(&members)).await?;
         }
-        // The definition can have its own value for a property that was removed.
-        let has_removal = entries(old).any(|(name, _)| step.properties[name].is_null());
-        if has_removal || IMPORT_PROPERTIES.iter().any(|name| step.has_changed(name)) {
-            self.complete(step, physical).await?;
+        if !has_definition(step) {
+            return Ok(());
         }
-        Ok(())
+        if IMPORT_PROPERTIES.iter().any(|name| step.has_changed(name)) {
+            self.complete(step, physical).await?;
+            reopen_http_endpoint(step).await
+        } else {
+            // An import would also delete the routes that other resources declare.
+            restore_removed_settings(step).await
+        }
     }
 }
 

@@ -57,7 +57,7 @@ fn fields(document: Option<&Document>) -> Map<String, Value> {
     }
 }
 
-fn merge_fields(stored: &mut Map<String, Value>, recorded: &Value, desired: Map<String, Value>) {
+pub(super) fn merge_fields(stored: &mut Map<String, Value>, recorded: &Value, desired: Map<String, Value>) {
     for (name, own) in entries(recorded).filter(|(name, _)| !FIXED.contains(&name.as_str())) {
         match (stored.get_mut(name), own) {
             (Some(Value::Array(list)), Value::Array(own)) => list.retain(|item| !own.contains(item)),

@@ -1,11 +1,16 @@
-//! Builds the request that imports an API's OpenAPI definition.
+//! Applies an API's OpenAPI definition.
 
 use bytes::Bytes;
 use serde_json::{Map, Value, json};
+use sluice_model::protocol::Protocol;
+use sluice_openapi::{Imported, Options, source::Parameters};
+use sluice_proto::model::RestApi;
 
 use crate::stacks::{
+    errors::invalid,
     resource_type::{Physical, StepError},
     resources::{
+        merge::merge_fields,
         shape::{entries, text},
         step::{Request, Result, Step},
     },
@@ -24,6 +29,75 @@ async fn read_definition(step: &Step<'_>) -> Result<Bytes> {
     step.context.read_object(&bucket, &key, location["version"].as_str(), DEFINITION_BYTES_MAX).await
 }
 
+/// Returns the step with the properties from before the update.
+fn previous_step<'a>(step: &Step<'a>) -> Step<'a> {
+    Step::new(step.row, step.context, step.old.clone().unwrap_or_else(|| json!({})), &Physical::default())
+}
+
+/// Returns the text of the definition from before the update, which is empty if it has expired.
+async fn previous_definition(step: &Step<'_>) -> String {
+    let bytes = read_definition(&previous_step(step)).await.unwrap_or_default();
+    sluice_model::text::decode(&bytes).unwrap_or_default().into_owned()
+}
+
+fn is_http(step: &Step<'_>) -> bool {
+    step.row.create == "CreateApi"
+}
+
+/// Returns the API's settings in the definition, or `None` if the definition is invalid.
+async fn defined_settings(step: &Step<'_>) -> Result<Option<RestApi>> {
+    let body = read_definition(step).await?;
+    let _reservation =
+        step.context.reserve_import(if is_http(step) { "ReimportApi" } else { "PutRestApi" }, &body).await?;
+    let protocol = if is_http(step) { Protocol::Http } else { Protocol::Rest };
+    let imported = sluice_openapi::read_as(Some(protocol), &body, "body", &Options::default(), &Parameters::default());
+    Ok(imported.ok().map(|imported| match imported {
+        Imported::Rest(imported) => imported.rest_api,
+        Imported::Http(imported) => imported.api,
+    }))
+}
+
+/// Gives the settings whose properties an update has removed their values from the definition.
+pub(super) async fn restore_removed_settings(step: &Step<'_>) -> Result<()> {
+    let previous = previous_step(step);
+    let is_removed = |name: &str| !previous.members[name].is_null() && step.members[name].is_null();
+    if !entries(&previous.members).any(|(name, _)| is_removed(name)) {
+        return Ok(());
+    }
+    let Value::Object(mut settings) = json!(defined_settings(step).await?) else { return Ok(()) };
+    settings.retain(|name, _| is_removed(name));
+    if settings.is_empty() {
+        return Ok(());
+    }
+    let restore = |api: &mut RestApi| {
+        let Value::Object(mut fields) = json!(api) else { return Ok(()) };
+        merge_fields(&mut fields, &Value::Null, settings.clone());
+        *api = serde_json::from_value(fields.into()).map_err(|error| invalid(error.to_string()))?;
+        Ok(())
+    };
+    let admin = step.authorize(step.bare_request(if is_http(step) { "UpdateApi" } else { "UpdateRestApi" }))?.admin;
+    admin.update(&[&step.id], restore).await.map(drop).map_err(|error| step.error(error))
+}
+
+/// Enables an HTTP API's default endpoint if only its previous definition disabled it. An import leaves that setting as it is.
+pub(super) async fn reopen_http_endpoint(step: &Step<'_>) -> Result<()> {
+    if !is_http(step) || !step.members[DISABLE_ENDPOINT].is_null() {
+        return Ok(());
+    }
+    let is_disabled = step.call(step.bare_request(step.row.read)).await?[DISABLE_ENDPOINT] == true;
+    if is_disabled
+        && defined_settings(&previous_step(step))
+            .await
+            .ok()
+            .flatten()
+            .is_some_and(|api| api.disable_execute_api_endpoint())
+        && defined_settings(step).await?.is_some_and(|api| api.disable_execute_api_endpoint.is_none())
+    {
+        step.call(step.bare_request("UpdateApi").members(&json!({DISABLE_ENDPOINT: false}))).await?;
+    }
+    Ok(())
+}
+
 /// The restrictions that an import would remove from a REST API, unless its definition repeats them.
 #[derive(Default)]
 struct Restrictions {
@@ -33,7 +107,9 @@ struct Restrictions {
 
 /// Returns the API's restrictions that did not come from its previous definition.
 async fn restrictions_to_retain(step: &Step<'_>) -> Result<Restrictions> {
-    let Some(old) = &step.old else { return Ok(Restrictions::default()) };
+    if step.old.is_none() {
+        return Ok(Restrictions::default());
+    }
     let api = step.call(step.bare_request(step.row.read)).await?;
     // The response has the policy escaped like the content of a JSON string.
     let policy = serde_json::from_str::<String>(&format!("\"{}\"", text(&api["policy"]))).ok();
@@ -43,9 +119,7 @@ async fn restrictions_to_retain(step: &Step<'_>) -> Result<Restrictions> {
     };
     if found.policy.is_some() || found.disables_endpoint {
         // If the previous definition has expired, the safe assumption is that it set neither.
-        let previous = Step::new(step.row, step.context, old.clone(), &Physical::default());
-        let previous = read_definition(&previous).await.unwrap_or_default();
-        let previous = sluice_model::text::decode(&previous).unwrap_or_default();
+        let previous = previous_definition(step).await;
         found.policy.take_if(|_| previous.contains(POLICY_EXTENSION));
         found.disables_endpoint &= !previous.contains(DISABLE_ENDPOINT);
     }
@@ -71,7 +145,7 @@ pub(super) async fn import_request(step: &Step<'_>) -> Result<Request> {
         Err(error) => Err(StepError::new(format!("The definition cannot be read: {error}"))),
     };
     let fails_on_warnings = text(&step.members["failOnWarnings"]);
-    if step.row.create == "CreateApi" {
+    if is_http(step) {
         let mut request = step.bare_request("ReimportApi").members(&json!({"body": decode(&body)?}));
         request.query.push(("failOnWarnings".to_owned(), fails_on_warnings));
         request.query.extend(step.members.get("basePath").map(|mode| ("basepath".to_owned(), text(mode))));
