@@ -47,9 +47,15 @@ const STATUS_CHARS_MAX: usize = 1_024;
 /// The start of the status message of a stage that does not serve the current API. The text is AWS's.
 pub(crate) const FAILED_STATUS: &str = "Deployment attempt failed";
 /// The end of a stage's failure status message while its API has no routes.
-pub(crate) const NO_ROUTES_STATUS: &str = "Unable to deploy API because no valid routes exist in this API";
+const NO_ROUTES_STATUS: &str = "Unable to deploy API because no valid routes exist in this API";
 /// The most failures that a change reports for one stage.
 const WARNINGS_MAX: usize = 20;
+
+/// Returns whether a stage's last automatic deployment does not serve its API as defined. An API without routes does not count.
+pub fn has_failed_deployment(stage: &Stage) -> bool {
+    let status = stage.last_deployment_status_message();
+    status.starts_with(FAILED_STATUS) && !status.ends_with(NO_ROUTES_STATUS)
+}
 
 /// The result of compiling an API for a stage.
 #[derive(Default)]

@@ -60,7 +60,7 @@ pub use crate::document::{
 };
 pub use account::implicit_foreign_accounts;
 pub(crate) use auto_deploy::AutoDeployed;
-pub use auto_deploy::changed_apis;
+pub use auto_deploy::{changed_apis, has_failed_deployment};
 pub(crate) use closed::newly_closed;
 pub(crate) use deploy::deploy_planned;
 pub use dry_run::DryRun;

@@ -16,7 +16,7 @@ use sluice_proto::{
 
 use super::{
     DeployedRoutes,
-    auto_deploy::{FAILED_STATUS, NO_ROUTES_STATUS, fallback::replaced_routes},
+    auto_deploy::{FAILED_STATUS, fallback::replaced_routes, has_failed_deployment},
     callees::callees,
     canary_as_stage, newly_closed, unserved_settings,
     usage::caller_coverage::{caller_rules, coverage_warning},
@@ -207,7 +207,7 @@ fn failed_deployments(stage: &Stage, entries: &[Entry]) -> Vec<Diagnostic> {
     let status = stage.last_deployment_status_message();
     let is_repeated =
         replaced.first().is_some_and(|(key, _)| status.starts_with(&format!("{FAILED_STATUS}: route {key} ")));
-    let is_other = status.starts_with(FAILED_STATUS) && !status.ends_with(NO_ROUTES_STATUS) && !is_repeated;
+    let is_other = has_failed_deployment(stage) && !is_repeated;
     let routes = replaced.iter().map(|(key, effect)| failed(format!("routes[{key:?}]"), format!("the route {effect}")));
     routes.chain(is_other.then(|| failed("autoDeploy".to_owned(), status.to_owned()))).collect()
 }

@@ -3,6 +3,7 @@
 //! All progress is stored. After any interruption, a new [`Run`] takes the stack's lease and continues from the stored state.
 //! The rules are in `decision`. The other modules read its inputs, make the calls, and commit the results.
 
+mod auto_deploy;
 mod converge;
 mod decision;
 mod nested;

@@ -87,6 +87,8 @@ impl Run {
     async fn deploy(&mut self) -> Result<()> {
         let mut evaluation = self.evaluation().await?;
         self.check_conditions(&evaluation)?;
+        // After an interruption, these can include the update's own failures. Those then cause only a warning.
+        let failed_before = self.failed_deployments()?;
         // A stage with `AutoDeploy` would compile its API again for each route, so it waits unless another resource needs it.
         let mut resources: Vec<_> = evaluation.template.resources().iter().collect();
         let needed: BTreeSet<_> =
@@ -120,6 +122,11 @@ impl Run {
             tokio::task::yield_now().await;
         }
         self.check_continues()?;
+        let is_new = self.stack.status == Status::CreateInProgress;
+        let new_failure = self.failed_deployments()?.into_iter().find(|(stage, _)| !failed_before.contains_key(stage));
+        if let Some((_, reason)) = new_failure.filter(|_| !is_new) {
+            return Err(invalid(reason));
+        }
         let outputs = match self.outputs(&evaluation).await {
             Ok(outputs) => outputs,
             Err(error) => {
@@ -127,7 +134,6 @@ impl Run {
             }
         };
         self.wait_for_data_nodes().await;
-        let is_new = self.stack.status == Status::CreateInProgress;
         let next = if is_new { Status::CreateComplete } else { Status::UpdateCompleteCleanupInProgress };
         let warning = if is_new { self.completion_warning().await } else { None };
         self.transition(next, warning, |transaction, stack| {
@@ -174,7 +180,9 @@ impl Run {
 
     /// Returns the warnings of a successful creation or update.
     pub(super) async fn completion_warning(&self) -> Option<String> {
+        let failed_deployment = self.failed_deployments().unwrap_or_default().into_values().next();
         let warnings = self.stale_nodes_warning().await.into_iter().chain(self.stack.version.warning.clone());
+        let warnings = warnings.chain(failed_deployment.map(|text| format!("Warning: {text}")));
         warnings.reduce(|first, second| format!("{first} {second}"))
     }
 

@@ -1,0 +1,95 @@
+"""An operation changes only what its template changes, and a rollback removes only what the operation added."""
+
+import pytest
+from harness import eventually
+from stack_support import Stack, failing, function, log_group, ref, resource
+
+pytestmark = pytest.mark.slow
+
+
+@pytest.fixture
+def stack(cluster):
+    return Stack(cluster.client("cloudformation"))
+
+
+def http_body(uri="http://127.0.0.1:9/old", integration=None, **members):
+    integration = {"type": "http_proxy", "httpMethod": "GET", "uri": uri, "payloadFormatVersion": "1.0"} | (integration or {})
+    paths = {"/open": {"get": {"x-amazon-apigateway-integration": integration}}}
+    return {"openapi": "3.0.1", "info": {"title": "defined", "description": "defined", "version": "1"}, "paths": paths} | members
+
+
+def http_api(body, **properties):
+    stage = resource("ApiGatewayV2::Stage", ApiId=ref("Api"), StageName="prod", AutoDeploy=True)
+    return {"Api": resource("ApiGatewayV2::Api", Body=body, **properties), "Stage": stage}
+
+
+def test_removing_a_property_of_an_http_api_leaves_separate_routes(cluster, stack):
+    route = {"Route": resource("ApiGatewayV2::Route", ApiId=ref("Api"), RouteKey="GET /admin", AuthorizationType="AWS_IAM")}
+    api_id = stack.create(http_api(http_body(), Name="own", Description="own", Tags={"a": "b"}) | route).ids()["Api"]
+    stack.update(http_api(http_body()) | route)
+    client = cluster.client("apigatewayv2")
+    assert {found["RouteKey"] for found in client.get_routes(ApiId=api_id)["Items"]} == {"GET /open", "GET /admin"}
+    api = client.get_api(ApiId=api_id)
+    assert (api["Name"], api["Description"], "a" in api.get("Tags", {})) == ("defined", "defined", False)
+
+
+def test_a_rollback_of_a_rest_apis_property_leaves_separate_resources(apigateway, stack):
+    def template(**properties):
+        path = resource("ApiGateway::Resource", RestApiId=ref("Api"), ParentId={"Fn::GetAtt": ["Api", "RootResourceId"]}, PathPart="admin")
+        return {"Api": resource("ApiGateway::RestApi", Body=http_body(paths={}), **properties), "Path": path}
+
+    api_id = stack.create(template()).ids()["Api"]
+    stack.update(template(Description="own") | {"Bad": failing("Api")}, "UPDATE_ROLLBACK_COMPLETE")
+    assert "/admin" in {found["path"] for found in apigateway.get_resources(restApiId=api_id)["items"]}
+    assert apigateway.get_rest_api(restApiId=api_id)["description"] == "defined"
+
+
+def test_an_http_apis_endpoint_follows_its_definition(cluster, stack):
+    closed = http_body(servers=[{"url": "/", "x-amazon-apigateway-endpoint-configuration": {"disableExecuteApiEndpoint": True}}])
+    api_id = stack.create(http_api(http_body())).ids()["Api"]
+    client = cluster.client("apigatewayv2")
+
+    def is_disabled():
+        return client.get_api(ApiId=api_id).get("DisableExecuteApiEndpoint", False)
+
+    stack.update(http_api(closed) | {"Bad": failing("Api")}, "UPDATE_ROLLBACK_COMPLETE")
+    assert not is_disabled()
+    stack.update(http_api(closed))
+    assert is_disabled()
+    stack.update(http_api(http_body()))
+    assert not is_disabled()
+    client.update_api(ApiId=api_id, DisableExecuteApiEndpoint=True)
+    stack.update(http_api(http_body("http://127.0.0.1:9/new")))
+    assert is_disabled()
+
+
+def test_a_failed_automatic_deployment_rolls_back_an_update_and_is_a_warning_of_a_creation(cluster, stack):
+    broken = http_api(http_body("http://127.0.0.1:9/{missing}"))
+    stack.create(http_api(http_body()) | {"Consumer": function("one")})
+    stack.update(broken, "UPDATE_ROLLBACK_COMPLETE")
+    assert "Deployment attempt failed" in stack.reasons() and "Consumer" in stack.ids()
+
+    created = Stack(cluster.client("cloudformation")).create(broken)
+    assert "Deployment attempt failed" in created.describe()["StackStatusReason"]
+    assert "StackStatusReason" not in created.update(http_api(http_body())).describe()
+
+
+def test_a_rollback_leaves_the_events_that_a_log_group_already_had(cluster, stack):
+    resources = {"Function": function("one", FunctionName=stack.name)}
+    group = f"/aws/lambda/{stack.name}"
+    stack.create(resources)
+    cluster.client("lambda").invoke(FunctionName=stack.name)
+    logs = cluster.client("logs")
+
+    def has_events():
+        return bool(logs.filter_log_events(logGroupName=group)["events"])
+
+    def check():
+        assert has_events()
+
+    eventually(check)
+    stack.update(resources | {"Group": log_group(group), "Bad": failing("Group")}, "UPDATE_ROLLBACK_COMPLETE")
+    assert has_events()
+    stack.update(resources | {"Group": log_group(group)})
+    stack.update(resources)
+    assert not has_events()
