@@ -33,8 +33,8 @@ sluice_model::declare_codes! {
     ROUTE_FAILS = "route-fails": RequestsFail, Source;
 
     // Migration of APIs and stages
-    /// An authorizer has another ID than on AWS, so a function's permission for that ID does not cover it. Delete the copy of the API, and
-    /// migrate it again with `--overwrite`.
+    /// An authorizer has another ID than on AWS, and `--skip-functions` left its function's permissions as they are. Give the function a
+    /// permission for the local ID.
     AUTHORIZER_ID_DIFFERS = "authorizer-id-differs": RequestsFail, Step;
     /// Functions that stay on Lambda cannot reach the cluster's WebSocket connections with their role's key. Move the API together with its
     /// functions.

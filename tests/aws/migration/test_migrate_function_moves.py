@@ -113,3 +113,48 @@ def test_a_stage_does_not_move_to_a_copy_that_cannot_be_updated(pair):
     pair.migrate("--api", api_id, "--functions", "remote")
     pair.proxy.edits[f"/2015-03-31/functions/{urllib.parse.quote(arn)}"] = 403
     assert_cannot_move(pair, api_id, "cannot be updated")
+
+
+def serve_locally(pair):
+    """Migrates a new API with its functions. Returns the API's ID, and the ARNs of its integration and authorizer."""
+    pair.local.cluster.restart("--limits-functions=4")
+    source = Source(pair.aws.cluster, pair.proxy)
+    _, arn = source.create("copy")
+    _, check = source.create("check")
+    api_id = deploy(pair.aws.client, definition(arn, check))
+    [authorizer] = pair.aws.client.get_authorizers(restApiId=api_id)["items"]
+    source.allow(check, f"{api_id}/authorizers/{authorizer['id']}")
+    pair.migrate("--api", api_id)
+    expect(pair.local.cluster, api_id, code="copy")
+    return api_id, arn, check
+
+
+@pytest.mark.slow
+def test_an_authorizer_that_aws_created_again_keeps_its_permission(pair):
+    api_id, arn, check = serve_locally(pair)
+    aws = pair.aws.client
+    for document in [definition(arn), definition(arn, check)]:
+        aws.put_rest_api(restApiId=api_id, mode="overwrite", body=json.dumps(document))
+    aws.create_deployment(restApiId=api_id, stageName="prod")
+    [authorizer] = aws.get_authorizers(restApiId=api_id)["items"]
+    assert [authorizer["id"]] != [found["id"] for found in pair.local.client.get_authorizers(restApiId=api_id)["items"]]
+    source = Source(pair.aws.cluster, pair.proxy)
+    source.functions.remove_permission(FunctionName=check, StatementId="api")
+    source.allow(check, f"{api_id}/authorizers/{authorizer['id']}")
+
+    pair.migrate("--api", api_id, *KEEP)
+    expect(pair.local.cluster, api_id, code="copy")
+    assert set(pair.migrate("--api", api_id, *KEEP).effects.values()) == {"unchanged"}
+
+
+@pytest.mark.slow
+def test_a_serving_stage_is_not_updated_to_a_function_that_cannot_be_copied(pair):
+    api_id, _, check = serve_locally(pair)
+    _, image = Source(pair.aws.cluster, pair.proxy).create("image")
+    pair.proxy.edits[f"/2015-03-31/functions/{urllib.parse.quote(image)}"] = lambda body: body["Configuration"].update(PackageType="Image")
+    pair.aws.client.put_rest_api(restApiId=api_id, mode="overwrite", body=json.dumps(definition(image, check)))
+    pair.aws.client.create_deployment(restApiId=api_id, stageName="prod")
+    for flags in [("--dry-run",), ()]:
+        report = pair.run("--api", api_id, *KEEP, *flags)
+        assert report.status == 1 and "function-not-copied" in report.text, report.text
+    expect(pair.local.cluster, api_id, code="copy")

@@ -123,7 +123,10 @@ impl<'a> Dependencies<'a> {
             }
         } else {
             migration.has_local_functions = true;
-            copy_functions(migration, stage, &functions, item).await?;
+            let missing = copy_functions(migration, stage, &functions, item).await?;
+            if let Some(existing) = existing.filter(|existing| existing.lambda_credential.is_none()) {
+                location::verify_update(migration, existing, stage, &missing).await?;
+            }
         }
         if let Some(existing) = existing.filter(|existing| existing.lambda_credential != stage.lambda_credential) {
             item.fields.push("lambdaCredential".to_owned());
@@ -183,19 +186,20 @@ impl<'a> Dependencies<'a> {
     }
 }
 
-/// Copies a stage's functions. A stage that invokes them on Lambda continues to do so until the cluster has all of them.
-async fn copy_functions(
+/// Copies a stage's functions, and returns the names of those that the cluster still lacks. A stage that invokes them on Lambda continues to
+/// do so until the cluster has all of them.
+async fn copy_functions<'a>(
     migration: &mut Migration<'_>,
     stage: &mut Stage,
-    functions: &[FunctionRef<'_>],
+    functions: &[FunctionRef<'a>],
     item: &mut Item,
-) -> Result<(), CliError> {
-    let mut has_all = true;
+) -> Result<Vec<&'a str>, CliError> {
+    let mut missing = Vec::new();
     for &function in functions {
         let exists = functions::copy(migration, function).await?;
         functions::reject_conflicting_qualifier(migration, function)?;
         if !exists {
-            has_all = false;
+            missing.push(function.name);
             let (code, effect) = match stage.lambda_credential {
                 Some(_) => (
                     codes::FUNCTIONS_REMOTE,
@@ -208,8 +212,8 @@ async fn copy_functions(
             item.warn(code, format!("function {name} is not copied; {effect}"), hint);
         }
     }
-    stage.lambda_credential.take_if(|_| has_all);
-    Ok(())
+    stage.lambda_credential.take_if(|_| missing.is_empty());
+    Ok(missing)
 }
 
 /// Returns the name of the first stage variable that remains after substitution.

@@ -2,6 +2,7 @@
 //!
 //! A copy has the tag [`SOURCE_TAG`]. A function without it is replaced only on request.
 
+mod authorizer_ids;
 mod code;
 pub(super) mod event_sources;
 pub(super) mod location;
@@ -57,7 +58,7 @@ pub(super) struct FunctionFlags {
     lambda_credential: Option<String>,
     /// Copy no functions or layers; stages call this cluster's functions of the same names
     #[arg(long)]
-    skip_functions: bool,
+    pub(super) skip_functions: bool,
     /// Replace this cluster's function with this name, although it is not a copy of the one on AWS; may be repeated
     #[arg(long = "replace-function", value_name = "NAME", conflicts_with = "skip_functions")]
     replaced: Vec<String>,
@@ -194,6 +195,7 @@ async fn copy_function(
         }
         desired => desired?,
     };
+    authorizer_ids::translate(migration, &mut desired).await?;
     desired.tags.insert(SOURCE_TAG.to_owned(), function.arn.to_owned());
     let mut subject = migration.subject(Kind::Function, function.name);
     subject.rules.overwrite |= migration.function_flags.replaced.iter().any(|name| name == function.name);

@@ -209,6 +209,10 @@ impl Report {
         named.filter_map(|(item, _)| item.outcome.error.as_ref())
     }
 
+    pub(super) fn has_item(&self, kind: &str, name: &str) -> bool {
+        self.items.iter().any(|(item, _)| item.kind == kind && item.name == name)
+    }
+
     pub(super) fn is_empty(&self) -> bool {
         self.items.is_empty()
     }

@@ -155,14 +155,11 @@ async fn reserve_authorizer_ids(
                 let copy = Authorizer { id: id.to_owned(), api_id: api_id.to_owned(), ..authorizer.clone() };
                 migration.target.change(vec![put(document::Kind::Authorizer(copy), None)]).await?;
             }
-            Some(local_id) if local_id != id => {
+            // The copies of functions get permissions for the local ID.
+            Some(local_id) if local_id != id && migration.function_flags.skip_functions => {
                 let message =
                     format!("authorizer {name} has the ID {local_id} here, so a permission for {id} does not cover it");
-                item.warn(
-                    codes::AUTHORIZER_ID_DIFFERS,
-                    message,
-                    "delete the API here, then migrate with --functions keep and --overwrite",
-                );
+                item.warn(codes::AUTHORIZER_ID_DIFFERS, message, "allow the local ID with `aws lambda add-permission`");
             }
             Some(_) => {}
         }

@@ -79,6 +79,34 @@ pub(in crate::commands::migrate) async fn verify_move(
     if causes.is_empty() { Ok(()) } else { Err(cannot_move(&causes.join("; "))) }
 }
 
+/// Fails if updating the serving stage `existing` to `desired` would make it depend on a `missing` function that works on AWS.
+pub(in crate::commands::migrate) async fn verify_update(
+    migration: &Migration<'_>,
+    existing: &Stage,
+    desired: &Stage,
+    missing: &[&str],
+) -> Result<(), CliError> {
+    let has_same_calls = desired.deployment_id == existing.deployment_id && desired.variables == existing.variables;
+    // The report has no entry for a function that AWS lacks too, or with --skip-functions.
+    let uncopied: Vec<_> = missing.iter().filter(|name| migration.report.has_item("Function", name)).collect();
+    if has_same_calls || uncopied.is_empty() {
+        return Ok(());
+    }
+    let warnings = migration.target.preview(vec![put(document::Kind::Stage(existing.clone()), None)]).await?;
+    let is_already_missing = |name: &str| {
+        let quoted = format!("{name:?}");
+        warnings
+            .iter()
+            .any(|warning| warning.code == codes::FUNCTION_MISSING.name() && warning.message.contains(&quoted))
+    };
+    let Some(name) = uncopied.into_iter().find(|name| !is_already_missing(name)) else { return Ok(()) };
+    let message = format!(
+        "the stage is not updated, because it would need function {name}, which is not copied; create it with \
+         `sluice function create {name}`, or pass --skip-functions"
+    );
+    Err(CliError::new(Exit::Failed, "function-not-copied", message))
+}
+
 async fn preview(target: &Target, documents: Vec<document::Kind>) -> Result<Vec<Diagnostic>, CliError> {
     let operations: Vec<_> = documents.into_iter().map(|document| put(document, None)).collect();
     let deadline = Instant::now() + NODE_REPORT_TIMEOUT;
