@@ -69,6 +69,25 @@ def test_workers_are_copied_with_disabled_mappings_that_stay_enabled_later(moto_
     client.delete_function(FunctionName=worker)
 
 
+@pytest.mark.slow
+def test_a_worker_follows_aws_after_its_mapping_is_deleted_there(moto_cluster, aws):
+    jobs = unique("queue")
+    _, front = aws.create("front", Environment={"Variables": {"QUEUE": jobs}})
+    worker, _ = aws.create("worker")
+    uuid = connect(aws, worker, jobs)
+    api_id = deploy(aws.apis, definition(front))
+    aws.migrate(moto_cluster, api_id)
+    aws.functions.delete_event_source_mapping(UUID=uuid)
+    aws.functions.update_function_configuration(FunctionName=worker, MemorySize=256)
+    assert aws.migrate(moto_cluster, api_id, "--functions", "keep")[0][worker] == "changed"
+    client = moto_cluster.client("lambda")
+    assert client.get_function_configuration(FunctionName=worker)["MemorySize"] == 256
+    assert client.get_event_source_mapping(UUID=uuid)["State"] == "Disabled"
+
+    aws.functions.delete_function(FunctionName=worker)
+    assert worker not in aws.migrate(moto_cluster, api_id)[0]
+
+
 def test_a_cluster_below_level_4_gets_the_rest_and_a_warning_for_each_omission(aws, tmp_path):
     worker, _ = aws.create("worker", Publish=True)
     connect(aws, worker, "jobs")

@@ -4,17 +4,18 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use serde_json::Value;
+use serde_json::{Value, json};
 use sluice_model::event_source::{FILTER_REMEDY, SOURCE_REMEDY, key, queue_name};
-use sluice_proto::model::{EventSourceMapping, Function};
+use sluice_proto::model::{EventSourceMapping, Function, Kind, document};
 
 use super::{
-    FunctionMode, FunctionRef,
+    FunctionMode, FunctionRef, SOURCE_TAG,
     source::{API_VERSION, integer, list},
 };
 use crate::{
     codes,
     commands::migrate::{
+        aws::NOT_FOUND,
         members::{self, optional_text, text},
         migration::Migration,
         report::{Effect, Item},
@@ -33,6 +34,11 @@ pub(in crate::commands::migrate) struct EventSources {
 }
 
 impl EventSources {
+    /// Returns whether a setting may name the queue with this ARN.
+    pub(super) fn names_queue(&self, arn: &str) -> bool {
+        queue_name(arn).is_some_and(|name| self.words.contains(name))
+    }
+
     /// Records the queues that a setting may name, by name, URL or ARN.
     pub(in crate::commands::migrate) fn note_queues_in(&mut self, setting: &str) {
         let is_separator = |character: char| !character.is_ascii_alphanumeric() && !"_-.".contains(character);
@@ -72,8 +78,10 @@ pub(in crate::commands::migrate) async fn copy_workers(migration: &mut Migration
         return Ok(());
     }
     let mut pending = in_region(migration, &aws.region).await.to_vec();
+    pending.extend(mappings_of_copies(migration, &pending).await?);
     let is_needed = |mapping: &Value, sources: &EventSources| {
-        queue_name(text(mapping, "EventSourceArn")).is_some_and(|name| copies_all || sources.words.contains(name))
+        let arn = text(mapping, "EventSourceArn");
+        sources.names_queue(arn) || (copies_all && queue_name(arn).is_some())
     };
     // The variables of a worker can name further queues.
     while let Some(index) = pending.iter().position(|mapping| is_needed(mapping, &migration.event_sources)) {
@@ -96,6 +104,32 @@ pub(in crate::commands::migrate) async fn copy_workers(migration: &mut Migration
         }
     }
     Ok(())
+}
+
+/// Returns, in AWS's form, the mappings of the earlier copies whose originals have none among `on_aws`. A cutover may have deleted those.
+async fn mappings_of_copies(migration: &Migration<'_>, on_aws: &[Value]) -> Result<Vec<Value>, CliError> {
+    let mut mappings = Vec::new();
+    for found in migration.target.list(Kind::Function, &[]).await? {
+        let document::Kind::Function(function) = found else { continue };
+        let Some(arn) = function.tags.get(SOURCE_TAG) else { continue };
+        let is_mapped = on_aws
+            .iter()
+            .filter_map(|mapping| FunctionRef::from_uri(text(mapping, "FunctionArn")))
+            .any(|mapped| mapped.arn == arn);
+        let is_from_source = migration.records.is_from_source(Kind::Function, &function.function_name);
+        if function.event_source_mappings.is_empty() || is_mapped || !is_from_source {
+            continue;
+        }
+        let original = migration.aws.get_lambda(arn, &[API_VERSION, "functions", arn], &[]).await;
+        if original.is_err_and(|error| error.code == NOT_FOUND) {
+            continue;
+        }
+        for mapping in &function.event_source_mappings {
+            mappings
+                .push(json!({"UUID": mapping.uuid, "FunctionArn": arn, "EventSourceArn": mapping.event_source_arn}));
+        }
+    }
+    Ok(mappings)
 }
 
 /// Returns disabled copies of the mappings of the function `arn`, and reports those that cannot be copied.
@@ -178,6 +212,12 @@ pub(super) fn merge(desired: &mut Function, existing: Option<&Function>, item: &
                 "to switch over, disable it on AWS, then run `sluice function event-source enable {name} {queue}`"
             );
             item.warn(codes::MAPPING_DISABLED, message, hint);
+        }
+    }
+    for old in local.iter().filter(|old| old.enabled != Some(false)) {
+        if mappings.iter().any(|mapping| mapping.event_source_arn == old.event_source_arn) {
+            let message = format!("mapping {}, which AWS has replaced, still polls {}", old.uuid, old.event_source_arn);
+            item.warn(codes::MAPPING_ENABLED, message, "delete it with `aws lambda delete-event-source-mapping`");
         }
     }
     mappings.append(&mut local);

@@ -69,7 +69,9 @@ pub(super) async fn report_enabled_mappings(migration: &mut Migration<'_>) -> Re
     for found in migration.target.list(Kind::Function, &[]).await? {
         let document::Kind::Function(function) = found else { continue };
         let name = &function.function_name;
-        let is_selected = migration.selected_apis.is_empty() || migration.function_arns.contains_key(name);
+        let mut queues = function.event_source_mappings.iter().map(|mapping| &mapping.event_source_arn);
+        let is_worker = queues.any(|arn| migration.event_sources.names_queue(arn));
+        let is_selected = migration.selected_apis.is_empty() || migration.function_arns.contains_key(name) || is_worker;
         let is_copy = is_selected && function.tags.contains_key(SOURCE_TAG);
         for mapping in function.event_source_mappings.iter().filter(|mapping| is_copy && mapping.enabled != Some(false))
         {
