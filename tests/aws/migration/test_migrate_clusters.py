@@ -50,6 +50,20 @@ def test_one_owners_run_deletes_no_key_of_another(cluster, production):
         pair.expect(403, key)
 
 
+def test_the_platforms_run_names_a_key_that_only_a_team_copied(cluster, production):
+    member = production.member()
+    with migration_pair(cluster, production) as pair:
+        plan = pair.aws.create_plan()
+        pair.migrate()
+        production.cli("team", "assign", member.team, f"plan/{plan}")
+        key = pair.aws.create_key(plan)
+        pair.run("--team", member.team, "--overwrite")
+        pair.aws.delete_key(key)
+        assert f"such as {key['id']}" in pair.migrate().text
+        assert "such as" not in pair.run("--team", member.team).text
+        assert not pair.local.members(plan)
+
+
 def test_a_restore_brings_back_the_record_of_its_time(cluster, tmp_path):
     with contextlib.ExitStack() as stack, migration_pair(cluster, DaemonCluster(stack, tmp_path).start()) as pair:
         plan = pair.aws.create_plan("prod")

@@ -135,6 +135,13 @@ impl Target {
         Ok(stored.document.and_then(|document| document.kind))
     }
 
+    /// Returns the team that owns a document. The result is empty for the caller's own documents.
+    pub(super) async fn other_owner(&self, kind: Kind, id: &str) -> Result<String, CliError> {
+        let message = GetRequest { r#ref: Some(reference(kind, &[id])), ..GetRequest::default() };
+        let send = async |channel, request| config(channel).get(request).await;
+        Ok(self.session.client.read(self.session.timeout, message, send).await?.team)
+    }
+
     /// Returns the version that [`Self::find`] last read, or 0 for a missing document.
     pub(super) fn version(&self, kind: Kind, ids: &[&str]) -> u64 {
         self.versions.borrow().get(&(kind, ids.join("/"))).copied().unwrap_or(0)

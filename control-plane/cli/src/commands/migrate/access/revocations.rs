@@ -92,7 +92,39 @@ pub(super) async fn remove_deleted(
              they were deleted in this one, run `sluice key delete`"
         ));
     }
+    report_keys_of_teams(migration, inventory, keys).await?;
     Ok(predecessors)
+}
+
+/// Warns about the keys in a team's copied plan that AWS lacks. The team's own run may have copied them, and its records must not influence
+/// this run.
+async fn report_keys_of_teams(
+    migration: &mut Migration<'_>,
+    inventory: &Inventory,
+    keys: &Objects,
+) -> Result<(), CliError> {
+    let mut unknown_by_plan = BTreeMap::<&str, Vec<&str>>::new();
+    for (id, key) in inventory.local_keys.iter().filter(|(id, _)| !keys.contains_key(*id)) {
+        let has_known_origin = key.document.tags.contains_key(PORTAL_TAG) || migration.records.has(Kind::ApiKey, id);
+        if has_known_origin || !key.access().enabled {
+            continue;
+        }
+        for plan in key.plans.intersection(&inventory.selected).filter(|id| inventory.source_plans.contains_key(*id)) {
+            unknown_by_plan.entry(plan).or_default().push(id);
+        }
+    }
+    for (plan, ids) in unknown_by_plan {
+        let team = migration.target.other_owner(Kind::UsagePlan, plan).await?;
+        if !team.is_empty() {
+            migration.report.notes.push(format!(
+                "warning: usage plan {plan} of team {team} retains {} keys that AWS lacks, such as {}; if the team's migration \
+                 copied them, repeat it with --team {team}",
+                ids.len(),
+                ids[0]
+            ));
+        }
+    }
+    Ok(())
 }
 
 /// Treats the keys that only the copy of a plan has as deleted on AWS, if no record shows where they came from.
