@@ -41,8 +41,10 @@ const READ_BUFFER_BYTES: usize = 1024;
 const IN_FLIGHT_MAX: usize = 16;
 /// The number of messages that a connection reads before it yields to other tasks.
 const MESSAGES_PER_TURN: usize = 32;
-/// The timeout for the closing handshake. The socket shutdown that follows has the same timeout.
+/// How long the closing handshake waits for a client without any progress. The socket shutdown that follows has the same timeout.
 const CLOSE_TIMEOUT: Duration = Duration::from_secs(5);
+/// The limit of a closing handshake that makes progress, such as routing the messages that precede the client's close frame.
+const CLOSE_DURATION_MAX: Duration = Duration::from_secs(60);
 
 struct Session<'r> {
     socket: WebSocketStream<Box<dyn ClientIo>>,
@@ -112,7 +114,7 @@ impl Session<'_> {
             if let Poll::Ready(Err(_)) = self.poll_send(cx) {
                 return Poll::Ready(Closure::Lost);
             }
-            if self.in_flight.len() >= IN_FLIGHT_MAX || self.owes_pong || self.registration.is_overfull() {
+            if self.is_saturated() || self.owes_pong || self.registration.is_overfull() {
                 return Poll::Pending;
             }
             let received = match ready!(self.socket.poll_next_unpin(cx)) {
@@ -208,14 +210,23 @@ impl Session<'_> {
     }
 
     /// Performs the closing handshake, finishes the routes in flight and runs `$disconnect`.
-    async fn close(&mut self, closure: Closure) {
+    async fn close(&mut self, mut closure: Closure) {
         self.registration.registry.meters.closed[closure.label_index()].increment(1);
         if !closure.grace().is_zero() {
             let _ = timeout(closure.grace(), poll_fn(|cx| self.poll_responses(cx))).await;
         }
         self.registration.seal(&closure);
+        self.last_traffic = Instant::now();
         // The connection closes whether or not the client cooperates.
-        let _ = timeout(CLOSE_TIMEOUT, self.closing_handshake(&closure)).await;
+        let deadline = self.last_traffic + CLOSE_DURATION_MAX;
+        let is_sent = closure != Closure::Lost && self.send_close(&closure, deadline).await.is_some();
+        // `$disconnect` must not report an orderly close if messages were dropped.
+        if !is_sent && (closure.is_routine() || closure == Closure::Deleted) {
+            closure = Closure::Lost;
+        }
+        if !matches!(closure, Closure::Client(_)) {
+            self.read_remaining(&closure, deadline).await;
+        }
         let Self { socket, in_flight, routes, .. } = self;
         let disconnect = async {
             while in_flight.next().await.is_some() {}
@@ -233,35 +244,65 @@ impl Session<'_> {
         if is_closed || has_failed || self.in_flight.is_empty() { Poll::Ready(()) } else { Poll::Pending }
     }
 
-    async fn closing_handshake(&mut self, closure: &Closure) -> Result<(), Error> {
-        match closure {
-            Closure::Lost => return Ok(()),
-            // tungstenite has prepared the reply.
-            Closure::Client(_) => return self.while_routing(|session, cx| session.socket.poll_flush_unpin(cx)).await,
-            _ => self.while_routing(Self::poll_send).await?,
+    /// Sends the queued messages and the close frame. Returns `None` if the client did not take them all.
+    async fn send_close(&mut self, closure: &Closure, deadline: Instant) -> Option<()> {
+        // tungstenite has prepared the reply to a client's close frame.
+        if !matches!(closure, Closure::Client(_)) {
+            self.while_routing(deadline, Self::poll_send).await?.ok()?;
+            let (code, reason) = closure.status();
+            let frame = CloseFrame { code: code.into(), reason: reason.into() };
+            self.socket.start_send_unpin(Message::Close(Some(frame))).ok()?;
         }
-        let (code, reason) = closure.status();
-        self.socket.start_send_unpin(Message::Close(Some(CloseFrame { code: code.into(), reason: reason.into() })))?;
-        self.while_routing(|session, cx| session.socket.poll_flush_unpin(cx)).await?;
+        self.while_routing(deadline, |session, cx| session.socket.poll_flush_unpin(cx)).await?.ok()
+    }
+
+    /// Reads up to the client's close frame. The client sent these messages before it could know of the close.
+    async fn read_remaining(&mut self, closure: &Closure, deadline: Instant) {
+        let is_lost = *closure == Closure::Lost;
+        let poll_read = |session: &mut Self, cx: &mut Context<'_>| {
+            if session.is_saturated() {
+                return Poll::Pending;
+            }
+            match session.socket.poll_next_unpin(cx) {
+                // A broken connection delivers only what has already arrived.
+                Poll::Pending if is_lost => Poll::Ready(None),
+                read => read,
+            }
+        };
         // After a read error the stream has ended, so this does not wait for a client that broke the protocol.
-        while let Some(message) = self.while_routing(Self::poll_read_within_limit).await {
-            let message = message?;
-            if message.is_close() || (closure.is_routine() && self.receive(message).is_err()) {
+        while let Some(Some(Ok(message))) = self.while_routing(deadline, poll_read).await {
+            self.last_traffic = Instant::now();
+            let is_routed = is_lost || closure.is_routine();
+            if message.is_close() || (is_routed && self.receive(message).is_err()) || Instant::now() >= deadline {
                 break;
             }
         }
-        Ok(())
     }
 
-    fn poll_read_within_limit(&mut self, cx: &mut Context<'_>) -> Poll<Option<Result<Message, Error>>> {
-        if self.in_flight.len() >= IN_FLIGHT_MAX { Poll::Pending } else { self.socket.poll_next_unpin(cx) }
+    fn is_saturated(&self) -> bool {
+        self.in_flight.len() >= IN_FLIGHT_MAX
     }
 
     /// Waits for `poll` during the closing handshake. Meanwhile, drives the running route handlers and discards their responses.
-    async fn while_routing<T>(&mut self, mut poll: impl FnMut(&mut Self, &mut Context<'_>) -> Poll<T>) -> T {
+    ///
+    /// Returns `None` at `deadline`, or once the client has made no progress for [`CLOSE_TIMEOUT`].
+    async fn while_routing<T>(
+        &mut self,
+        deadline: Instant,
+        mut poll: impl FnMut(&mut Self, &mut Context<'_>) -> Poll<T>,
+    ) -> Option<T> {
+        let mut timer = pin!(sleep_until(deadline));
         poll_fn(|cx| {
+            // The time in which a slow backend prevents reading does not count against the client.
+            if self.is_saturated() {
+                self.last_traffic = Instant::now();
+            }
             while let Poll::Ready(Some(_)) = self.in_flight.poll_next_unpin(cx) {}
-            poll(self, cx)
+            if let Poll::Ready(value) = poll(self, cx) {
+                return Poll::Ready(Some(value));
+            }
+            timer.as_mut().reset(deadline.min(self.last_traffic + CLOSE_TIMEOUT));
+            timer.as_mut().poll(cx).map(|()| None)
         })
         .await
     }

@@ -280,6 +280,30 @@ def test_messages_in_flight_are_bounded_and_finish_before_disconnect(deploy, bac
         assert [seen["headers"]["routeKey"] for seen in backend.requests] == ["$default"] * 40 + ["$disconnect"]
 
 
+@pytest.mark.slow
+def test_a_backlog_is_routed_although_the_backend_outlasts_the_closing_timeout(deploy, backend):
+    routes = {"$default": http_proxy(backend.url + "/held"), "$disconnect": http_proxy(backend.url)}
+    api = deploy(routes, stage={"webSocketLimits": {"connectionDurationSeconds": 1}})
+    with api.raw() as raw:
+        raw.sendall(frame(0x81, b"work") * 40)
+        assert receive_frame(raw)[1][:2] == struct.pack(">H", 1001)
+        raw.sendall(frame(0x88, b"\x03\xe9"))
+        # The closing timeout is 5 s.
+        time.sleep(6)
+        backend.release.set()
+        backend.expect_disconnects([1001])
+    assert len(backend.of_route("$default")) == 40
+
+
+def test_messages_that_arrived_are_routed_after_a_response_fails(deploy, backend):
+    api = deploy({"$default": http_proxy(backend.url + "/held", **TWO_WAY), "$disconnect": http_proxy(backend.url)})
+    with api.raw() as raw:
+        raw.sendall(frame(0x81, b"work") * 100)
+    backend.release.set()
+    backend.expect_disconnects([1006])
+    assert len(backend.of_route("$default")) == 100
+
+
 def test_a_client_that_stops_reading_has_a_bounded_queue(deploy):
     api = deploy({"$default": WHOAMI})
     management = api.management()
