@@ -116,9 +116,14 @@ pub(crate) fn accepts(request_headers: &HeaderMap, coding: &str) -> bool {
         items.find(|(name, _)| name.trim().eq_ignore_ascii_case(expected))
     };
     // `*` matches the codings that are not listed.
-    named(coding).or_else(|| named("*")).is_some_and(|(_, weight)| {
-        weight.trim().strip_prefix("q=").and_then(|weight| weight.parse::<f32>().ok()) != Some(0.0)
-    })
+    named(coding)
+        .or_else(|| named("*"))
+        .is_some_and(|(_, weight)| quality(weight).and_then(|weight| weight.parse::<f32>().ok()) != Some(0.0))
+}
+
+/// Returns the value of the parameter `q`, whose name ignores case.
+fn quality(parameter: &str) -> Option<&str> {
+    parameter.trim().strip_prefix(['q', 'Q'])?.strip_prefix('=')
 }
 
 /// Whether a response is uncompressed and may be transformed (RFC 9111, section 5.2.2.6; RFC 9110, section 14.4).
@@ -138,7 +143,7 @@ fn preferred(request_headers: &HeaderMap) -> Option<Coding> {
     let mut first: Option<(&str, f32)> = None;
     for item in fields.flat_map(|value| value.split(',')) {
         let (name, weight) = item.split_once(';').unwrap_or((item, ""));
-        let weight = weight.trim().strip_prefix("q=").map_or(1.0, |weight| weight.trim().parse().unwrap_or(0.0));
+        let weight = quality(weight).map_or(1.0, |weight| weight.trim().parse().unwrap_or(0.0));
         if weight > first.map_or(0.0, |(_, highest)| highest) {
             first = Some((name.trim(), weight));
         }
@@ -164,6 +169,7 @@ mod tests {
             ("br;q=0.9, gzip", Some(Coding::Gzip)),
             ("identity", None),
             ("gzip;q=0", None),
+            ("gzip;Q=0", None),
             ("GZIP ; q=0.2", Some(Coding::Gzip)),
         ] {
             let request_headers = HeaderMap::from_iter([(header::ACCEPT_ENCODING, accepted.parse().unwrap())]);
