@@ -93,3 +93,25 @@ def test_a_rollback_leaves_the_events_that_a_log_group_already_had(cluster, stac
     stack.update(resources | {"Group": log_group(group)})
     stack.update(resources)
     assert not has_events()
+
+
+def test_a_custom_log_group_retains_the_events_of_a_replaced_function(cluster, stack):
+    group = f"/app/{stack.name}"
+    logs = cluster.client("logs")
+
+    def template(suffix):
+        return {"Group": log_group(group), "Function": function("one", FunctionName=stack.name + suffix, LoggingConfig={"LogGroup": ref("Group")})}
+
+    def expect_invocations(count):
+        def check():
+            assert len(logs.filter_log_events(logGroupName=group, filterPattern="START")["events"]) == count
+            assert sum("[$LATEST]" in one["logStreamName"] for one in logs.describe_log_streams(logGroupName=group)["logStreams"]) == count
+
+        eventually(check)
+
+    stack.create(template("a"))
+    cluster.client("lambda").invoke(FunctionName=stack.name + "a")
+    stack.update(template("b"))
+    expect_invocations(1)
+    cluster.client("lambda").invoke(FunctionName=stack.name + "b")
+    expect_invocations(2)

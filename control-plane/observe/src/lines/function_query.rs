@@ -77,6 +77,8 @@ fn to_store_request(request: GetLogEventsRequest, cluster_id: &str, owner: Optio
         "" => Vec::new(),
         text => Uuid::parse_str(text).ok()?.into_bytes().to_vec(),
     };
+    let mut except_functions = request.except_functions;
+    except_functions.sort_unstable();
     Some(GetLinesRequest {
         cluster_id: cluster_id.to_owned(),
         log: Log::Execution.into(),
@@ -93,6 +95,7 @@ fn to_store_request(request: GetLogEventsRequest, cluster_id: &str, owner: Optio
             log_group: request.log_group,
             log_stream_prefixes: request.log_stream_prefixes,
             first_of_each_stream: request.first_of_each_stream,
+            except_functions,
         }),
         ..GetLinesRequest::default()
     })

@@ -97,6 +97,9 @@ impl<'s> Search<'s> {
         if api_id != ALL_APIS && api_id.starts_with(SOURCE_PREFIX) != self.filter.request.function.is_some() {
             return Ok(());
         }
+        if self.is_excepted(api_id) {
+            return Ok(());
+        }
         let direction = match self.filter.order {
             SortOrder::OldestFirst => Direction::Forward,
             SortOrder::NewestFirst => Direction::Reverse,
@@ -126,6 +129,12 @@ impl<'s> Search<'s> {
             self.filter.collect_matches(&origin, &lines, &mut self.page);
         }
         Ok(())
+    }
+
+    fn is_excepted(&self, api_id: &str) -> bool {
+        let function = self.filter.request.function.as_ref().zip(api_id.strip_prefix(SOURCE_PREFIX));
+        function
+            .is_some_and(|(filter, name)| filter.except_functions.binary_search_by(|other| (**other).cmp(name)).is_ok())
     }
 
     /// Decodes a row that the caller may read, and counts it as scanned.

@@ -13,7 +13,7 @@ use futures_util::future::BoxFuture;
 use sluice_model::{
     level::FIFTH,
     limits::TELEMETRY_COPIES,
-    log_group::function_group,
+    log_group::{function_group, row_key},
     owner::{OwnerId, ReadScope},
 };
 use sluice_plan::{StateView, document::read, error::AdminError};
@@ -54,11 +54,13 @@ pub(super) async fn log_events<R: Replica>(
 ) -> Result<GetLogEventsReply, AdminError> {
     let name = request.function_name.clone();
     let not_found = || AdminError::not_found(format!("function {name} does not exist")).about(Kind::Function, &[&name]);
-    if name.is_empty() {
+    if name.is_empty() && request.log_group.is_empty() {
         return Err(not_found());
     }
     let view = fresh_view(&admin.replica, call, false).await?;
     let function = read::find::<Function>(&view, std::slice::from_ref(&name)).map(|found| found.document);
+    // Scanning the logs of all existing functions would take too long.
+    request.except_functions = if name.is_empty() { function_names(&view) } else { Vec::new() };
     drop(view);
     let stored = stored_events(admin, call, request.clone()).await;
     let is_stored = matches!(stored, Some(Ok(_)));
@@ -67,6 +69,12 @@ pub(super) async fn log_events<R: Replica>(
         |_| GetLogEventsReply { unreachable: vec![admin.about.node_id.clone()], ..GetLogEventsReply::default() };
     let mut reply = stored.map(|result| result.unwrap_or_else(unavailable)).unwrap_or_default();
     reply.lacks_stored_events = have_all_stores_failed || reply.unreachable.len() >= TELEMETRY_COPIES;
+    if name.is_empty() {
+        let owner_ids = permitted_owner_ids(&admin.replica.view(), call, &request.log_group);
+        reply.events.retain(|event| event.owner_id.is_empty() || owner_ids.contains(&event.owner_id));
+        sort_events(&mut reply.events);
+        return Ok(reply);
+    }
     match reply.next_ms {
         Some(next_ms) if request.oldest_first => request.to_ms = Some(next_ms),
         Some(next_ms) => request.from_ms = next_ms,
@@ -104,6 +112,19 @@ pub(super) async fn log_events<R: Replica>(
     }
     sort_events(&mut reply.events);
     Ok(reply)
+}
+
+fn function_names(view: &StateView) -> Vec<String> {
+    let rows = view.list::<&str>(Table::Function, &[], None, usize::MAX - 1).items;
+    rows.into_iter().map(|(key, _)| key.concat()).collect()
+}
+
+/// Returns the IDs of the caller and of the owners that may use a log group. Others can have chosen its name before it was created.
+fn permitted_owner_ids(view: &StateView, call: &Call, group: &str) -> Vec<String> {
+    let ownership = view.ownership(Table::LogGroup, &row_key(group));
+    let owner = call.owner();
+    let names = ownership.shared_with.iter().map(String::as_str).chain([ownership.team.as_str(), owner.name()]);
+    names.map(|name| view.team_id(name).to_string()).collect()
 }
 
 /// Returns a page of the stored events that the caller may read, or `None` if the cluster stores none.

@@ -157,10 +157,14 @@ async fn time_spans(
     let mut spans = BTreeMap::new();
     for stream in streams {
         let name = stream.name();
-        if let Stream::Function { name: function, group } = stream {
+        if let Stream::Function { group, .. } | Stream::DeletedFunctions { group } = stream {
             let is_combined = !matches!(filter, StreamFilter::All) && filter.matches(&name);
             for order in [Order::Ascending, Order::Descending] {
-                for event in FunctionReader::new(admin, function, group, filter).stream_starts(order).await? {
+                let reader = match stream {
+                    Stream::Function { name: function, .. } => FunctionReader::new(admin, function, group, filter),
+                    _ => FunctionReader::for_deleted(admin, group, filter),
+                };
+                for event in reader.stream_starts(order).await? {
                     let name = if is_combined { name.clone() } else { event.stream };
                     let time_ms = event.position.time_ms;
                     let span = spans.entry(name).or_insert((time_ms, time_ms));

@@ -41,14 +41,20 @@ impl<'a> FunctionReader<'a> {
         // The function's own stream combines those of all its processes.
         let combined = Stream::Function { name: name.to_owned(), group: group.to_owned() };
         let streams = if streams.matches(&combined.name()) { StreamFilter::All } else { streams.clone() };
+        let mut reader = Self::for_deleted(admin, group, &streams);
+        name.clone_into(&mut reader.request.function_name);
+        reader
+    }
+
+    /// Reads the events of all functions that no longer exist.
+    pub(super) fn for_deleted(admin: &'a AdminClient, group: &str, streams: &StreamFilter) -> Self {
         let request = GetLogEventsRequest {
-            function_name: name.to_owned(),
             include_platform_events: true,
             log_group: group.to_owned(),
             log_stream_prefixes: streams.prefixes(),
             ..GetLogEventsRequest::default()
         };
-        Self { admin, streams, request }
+        Self { admin, streams: streams.clone(), request }
     }
 
     /// Appends one batch to `events`. If more events remain, returns the first millisecond that was not read.
@@ -102,8 +108,9 @@ impl<'a> FunctionReader<'a> {
             Some(next_ms) if self.request.oldest_first => self.request.from_ms = next_ms,
             next_ms => self.request.to_ms = next_ms,
         }
-        let name = &self.request.function_name;
+        let requested = &self.request.function_name;
         let events = reply.events.into_iter().map(|event| {
+            let name = if requested.is_empty() { &event.function_name } else { requested };
             let stream = if event.log_stream.is_empty() { format!("sluice/{name}") } else { event.log_stream };
             Event::new(stream, event.timestamp, &event.node_id, &event.request_id, event.prefix + &event.message)
         });

@@ -101,7 +101,7 @@ pub(super) async fn read(admin: &AdminClient, streams: &BTreeSet<Stream>, query:
         (None, _) => {}
     }
     let is_selected =
-        |stream: &&Stream| matches!(stream, Stream::Function { .. }) || query.streams.matches(&stream.name());
+        |stream: &&Stream| !matches!(stream, Stream::Stage { .. }) || query.streams.matches(&stream.name());
     let streams: Vec<_> = streams.iter().filter(is_selected).collect();
     if streams.iter().any(|stream| matches!(stream, Stream::Stage { .. })) {
         let now = SystemTime::now().duration_since(UNIX_EPOCH).unwrap_or_default();
@@ -143,6 +143,9 @@ async fn read_stream(
         Stream::Stage { log, api_id, stage } => (*log, api_id.clone(), stage.clone()),
         Stream::Function { name, group } => {
             return FunctionReader::new(admin, name, group, &query.streams).read_batch(range, query, events).await;
+        }
+        Stream::DeletedFunctions { group } => {
+            return FunctionReader::for_deleted(admin, group, &query.streams).read_batch(range, query, events).await;
         }
     };
     let lines_max = LOG_LINES_MAX as usize;

@@ -27,6 +27,8 @@ pub(super) enum Stream {
     Stage { log: Log, api_id: String, stage: String },
     /// The events that all processes of a function wrote to `group`.
     Function { name: String, group: String },
+    /// The events that functions wrote to `group` before they were deleted.
+    DeletedFunctions { group: String },
 }
 
 impl Stream {
@@ -35,6 +37,7 @@ impl Stream {
             Self::Stage { log: Log::Access, api_id, stage } => format!("access/{api_id}/{stage}"),
             Self::Stage { log: Log::Execution, api_id, stage } => format!("execution/{api_id}/{stage}"),
             Self::Function { name, .. } => format!("function/{name}"),
+            Self::DeletedFunctions { .. } => String::new(),
         }
     }
 }
@@ -134,6 +137,8 @@ async fn permitted_streams(
         let writer = match &stream {
             // An execution log's group is named after its stage.
             Stream::Stage { log: Log::Execution, .. } => Some(group.clone()),
+            // The control node checks the owner of each event.
+            Stream::DeletedFunctions { .. } => Some(group.clone()),
             Stream::Stage { api_id, .. } => stored_ownership(admin, Kind::RestApi, api_id.clone()).await?,
             Stream::Function { name, .. } => stored_ownership(admin, Kind::Function, name.clone()).await?,
         };
@@ -167,6 +172,8 @@ pub(super) async fn streams_of(admin: &AdminClient, name: &str) -> Result<BTreeS
     // Likewise, a function's earlier events stay readable in its default group after it has moved to another, or was deleted.
     if let Some(function) = name.strip_prefix(FUNCTION_GROUP_PREFIX) {
         streams.insert(Stream::Function { name: function.to_owned(), group: name.to_owned() });
+    } else if stage.is_none() {
+        streams.insert(Stream::DeletedFunctions { group: name.to_owned() });
     }
     Ok(streams)
 }
