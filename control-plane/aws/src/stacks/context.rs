@@ -276,7 +276,11 @@ impl Context {
     }
 
     pub(crate) fn has_fourth_level(&self) -> bool {
-        self.state().is_ok_and(|state| state.0.read(|view| view.level()) >= sluice_model::level::FOURTH)
+        self.has_level(sluice_model::level::FOURTH)
+    }
+
+    pub(crate) fn has_level(&self, level: u32) -> bool {
+        self.state().is_ok_and(|state| state.0.read(|view| view.level()) >= level)
     }
 
     pub(crate) fn has_deployment(&self, api_id: &str, id: &str) -> bool {

@@ -9,6 +9,7 @@ use std::io::{Cursor, Write as _};
 use base64::{Engine as _, engine::general_purpose::STANDARD};
 use serde_json::{Value, json};
 use sluice_model::function::unenforced;
+use sluice_model::level::FIFTH;
 use sluice_proto::model::{Function, Kind, LambdaSettings, VpcConfig};
 use zip::{ZipWriter, write::SimpleFileOptions};
 
@@ -57,7 +58,15 @@ pub(super) const ROWS: &[Row] = &[
                 ("ReservedConcurrentExecutions", "PutFunctionConcurrency"),
                 ("RecursiveLoop", "PutFunctionRecursionConfig"),
             ];
-            let present = settings.into_iter().filter(|(member, _)| step.members.get(*member).is_some());
+            // Earlier releases accepted this property without an effect, and their stacks must stay updatable during an upgrade.
+            let is_deferred = |member: &str| {
+                member == "RecursiveLoop"
+                    && step.old.is_some()
+                    && !step.has_changed(member)
+                    && !step.context.has_level(FIFTH)
+            };
+            let present =
+                settings.into_iter().filter(|(member, _)| step.members.get(*member).is_some() && !is_deferred(member));
             present.map(|(_, operation)| step.request(operation)).collect()
         },
         ..ROW
