@@ -3,6 +3,11 @@
 use prost::Message as _;
 use serde::{Serialize, de::DeserializeOwned};
 use sluice_model::Digest;
+use sluice_model::{
+    LEVEL,
+    level::{FIFTH, Leveled as _},
+    match_document,
+};
 use sluice_proto::{
     admin::{Delete, Operation, Put, Stored, operation},
     model::{self, Kind, Ref, document},
@@ -67,6 +72,19 @@ pub(crate) fn put<D: Document>(document: D, expected_version: Option<u64>) -> Op
     Operation {
         kind: Some(operation::Kind::Put(Put { document, expected_version, automatic_rollout: true, ..Put::default() })),
     }
+}
+
+/// States the feature levels of a write and of this client.
+pub(super) fn declare_levels(operation: &mut Operation) {
+    let Some(operation::Kind::Put(put)) = &mut operation.kind else { return };
+    put.client_level = LEVEL;
+    let Some(kind) = put.document.as_mut().and_then(|document| document.kind.as_mut()) else { return };
+    // A leader of an earlier release then rejects the fields that it would otherwise ignore. It judges those of lower levels itself.
+    match_document!(kind, document => {
+        if document.level_needed() >= FIFTH {
+            *document.level_mut() = document.level_needed();
+        }
+    });
 }
 
 /// Returns the operation that deletes a document.

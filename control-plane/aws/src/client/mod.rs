@@ -147,10 +147,11 @@ impl AdminClient {
     }
 
     /// Commits all operations as one revision, or none.
-    pub(crate) async fn change(&self, operations: Vec<Operation>) -> Result<ChangeReply> {
+    pub(crate) async fn change(&self, mut operations: Vec<Operation>) -> Result<ChangeReply> {
         if let Some(draft) = &self.draft {
             return Ok(draft.change(operations)?);
         }
+        operations.iter_mut().for_each(document::declare_levels);
         let request = ChangeRequest { request_id: new_request_id(), operations };
         Ok(self.config().change(request).await?.into_inner())
     }
@@ -211,7 +212,7 @@ impl AdminClient {
                 expected_version: Some(version),
                 expected_digest: Some(self::document::digest(&document)),
                 reject_warnings: warnings == Warnings::Reject,
-                automatic_rollout: false,
+                ..Put::default()
             };
             edit(&mut document)?;
             match self.put_with(document, options).await {

@@ -213,7 +213,7 @@ fn with_warnings(mut document: Value, reply: &ChangeReply) -> Value {
 /// Returns the operation that stores `document`. The expected version 0 means that it must not exist yet.
 pub(crate) fn put(document: document::Kind, expected_version: Option<u64>) -> operation::Kind {
     let document = Some(Document { kind: Some(document) });
-    operation::Kind::Put(Put { document, expected_version, ..Put::default() })
+    operation::Kind::Put(Put { document, expected_version, client_level: sluice_model::LEVEL, ..Put::default() })
 }
 
 /// Fetches one or all pages of a list with `fetch`, and prints the items. See [`fetch_pages`].

@@ -28,7 +28,7 @@ use std::{fmt::Debug, sync::atomic::AtomicBool};
 
 use prost::Message as _;
 use sluice_compile::Entry;
-use sluice_model::{Digest, catalog::describe, match_document};
+use sluice_model::{Digest, LEVEL, catalog::describe, level::FOURTH, match_document};
 use sluice_proto::{
     admin::{Delete, Operation, Patch, Put, operation},
     model::{Deployment, Diagnostic, Document, DomainName, Kind, Ref, Stage, document},
@@ -324,11 +324,32 @@ impl<'a> Planner<'a> {
             }
             kind => match_document!(kind, document => document.plan_put(self, expected))?,
         };
+        self.check_client_level(put, &planned)?;
         if put.reject_warnings && !planned.warnings.is_empty() {
             let as_error = |warning| Diagnostic { severity: "error".to_owned(), ..warning };
             return Err(AdminError::faults(planned.warnings.into_iter().map(as_error).collect()));
         }
         Ok(planned)
+    }
+
+    /// Fails if an older client has read a document and writes it back without the settings that it does not know.
+    fn check_client_level(&self, put: &Put, planned: &OperationPlan) -> Result<(), AdminError> {
+        let is_rewrite = put.expected_version.is_some_and(|version| version > 0);
+        if !is_rewrite || put.client_level >= LEVEL {
+            return Ok(());
+        }
+        let OperationResult { name, document } = &planned.result;
+        let level = |document: &Document| document.kind.as_ref().map_or(0, level_of);
+        let stored_level = read::document(self.view, name.kind(), &name.ids).map_or(0, |(stored, _)| level(&stored));
+        let known_level = put.client_level.max(FOURTH);
+        if stored_level > known_level && document.as_ref().is_some_and(|document| level(document) < stored_level) {
+            let message = format!(
+                "{} has settings of feature level {stored_level}, which this client does not know and would remove",
+                described(name.kind(), &name.ids)
+            );
+            return Err(AdminError::invalid("clientLevel", message, "upgrade the client"));
+        }
+        Ok(())
     }
 
     /// Returns the stored object's row version if its digest equals `put.expected_digest`.

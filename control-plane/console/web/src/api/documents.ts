@@ -157,12 +157,15 @@ export function useNames(kind: "restApi" | "usagePlan"): (id: string) => string 
   return (id) => names.get(id) ?? id;
 }
 
+/** The highest feature level whose fields the console knows. */
+const FEATURE_LEVEL = 5;
+
 /** Returns the operation that stores a document. Version 0 requires that it does not exist. */
 export function put(kind: KindName, draft: JsonObject, version: bigint | "any" = 0n): Operation {
   const expectedVersion = version === "any" ? undefined : version;
   const document = create(DocumentSchema);
   document.kind = { case: kind, value: fromDraft(kind, draft) } as Document["kind"];
-  return { kind: { case: "put", value: { document, expectedVersion } } };
+  return { kind: { case: "put", value: { document, expectedVersion, clientLevel: FEATURE_LEVEL } } };
 }
 
 /** Returns the operation that replaces one field, given by its path as in `/a/b`. */
