@@ -84,11 +84,12 @@ async fn a_data_node_reports_its_full_disk_and_saves_what_it_missed() {
     }
 
     volume.fill("filler", 0);
-    let source = code(&files, "hello", "index.js", "exports.handler = async () => 1");
+    // The code, and the API below, are too large for the space that the deletion of the saved configuration frees.
+    let noise: String = (0..10_000_u64).map(|number| number.wrapping_mul(0x9e37_79b9_7f4a_7c15).to_string()).collect();
+    let source = code(&files, "hello", "index.js", &format!("exports.handler = async () => 1 // {noise}"));
     // The variable makes the change too large for the rest of the file's last block.
     let create = ["function", "create", "hello", "--zip-file", &source, "--variable", &format!("PADDING={:04000}", 0)];
     drop(cli.text(&[&create[..], &["--runtime", "nodejs20.x", "--handler", "index.handler"]].concat()));
-    // This API is too large for the space that the deletion of the saved configuration frees.
     let paths: Vec<_> = (0..300).map(|number| format!("/{number:0100}")).collect();
     let large = import(&cli, &mock(&files, "large", &paths.iter().map(String::as_str).collect::<Vec<_>>()), &[]);
     drop(cli.text(&["api", "deploy", &large, "--stage", "prod"]));
