@@ -43,8 +43,10 @@ impl Release {
     pub const V0_3: Self = Self { version: "0.3.0", level: 3 };
     /// Release 0.4.0.
     pub const V0_4: Self = Self { version: "0.4.0", level: 4 };
+    /// Release 0.5.0.
+    pub const V0_5: Self = Self { version: "0.5.0", level: 5 };
     /// Every release, oldest first.
-    pub const ALL: &[Self] = &[Self::V0_1, Self::V0_2, Self::V0_3, Self::V0_4];
+    pub const ALL: &[Self] = &[Self::V0_1, Self::V0_2, Self::V0_3, Self::V0_4, Self::V0_5];
 
     /// Returns the path of a file in the release's fixture directory.
     #[must_use]
@@ -188,7 +190,9 @@ impl ReleaseLab {
         (status.parse().expect("an HTTP status"), body.to_owned())
     }
 
-    fn url(&self) -> String {
+    /// Returns the URL of the control node's gRPC API.
+    #[must_use]
+    pub fn url(&self) -> String {
         format!("http://{}", self.admin)
     }
 }

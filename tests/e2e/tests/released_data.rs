@@ -154,7 +154,7 @@ pub(crate) fn assert_same_output(lab: &ReleaseLab, directory: &str, count: usize
         let arguments: Vec<_> = released["arguments"].as_str().unwrap().split(' ').collect();
         let mut current = lab.cli().json(&arguments);
         // Releases before 0.5.0 stored these, but did not list them as objects.
-        if arguments.starts_with(&["team", "objects"]) {
+        if lab.release.level < 5 && arguments.starts_with(&["team", "objects"]) {
             let items = current["items"].as_array_mut().unwrap();
             items.retain(|item| item["kind"] != "parameter" && item["kind"] != "bucket");
             // They also left the name of a stack empty.
@@ -237,7 +237,10 @@ async fn assert_stacks_continue(member: &Member<'_>, node: &DataNode, test: &str
     let cli = member.lab.cli();
     let error = cli.run(&["stack", "delete", "platform", "--yes"]);
     assert!(String::from_utf8_lossy(&error.stderr).contains("platform-bucket"), "the export is in use: {error:?}");
-    for stack in ["orders", "settings", "platform"] {
+    // From 0.5.0, the platform cannot change a team's new stack by its name alone.
+    let team: &[&str] = if member.lab.release.level >= 5 { &["--team", "orders"] } else { &[] };
+    drop(cli.text(&[&["stack", "delete", "orders", "--yes"], team].concat()));
+    for stack in ["settings", "platform"] {
         drop(cli.text(&["stack", "delete", stack, "--yes"]));
     }
     let objects = cli.json(&["team", "objects", "orders"]);
