@@ -74,6 +74,7 @@ mod reflection;
 mod released_data;
 mod released_interfaces;
 mod released_level_4;
+mod released_level_5;
 mod released_upgrade;
 mod reporting;
 mod restored_usage;
