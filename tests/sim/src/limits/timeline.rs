@@ -11,6 +11,8 @@ use crate::{source::SimSource, world::World};
 pub(super) const SLOT: f64 = 0.1;
 /// The manual's lease time.
 pub(super) const LEASE_TIME: f64 = 5.5;
+/// The manual's longest wait for the leader. Over a slower link, token requests time out, and the node falls back to its share.
+const WAIT_MAX: Duration = Duration::from_secs(1);
 /// An outage ends at most this long, plus `RECONNECTION_ROUND_TRIPS`, after the node can reach a leader again.
 const RECONNECTION: Duration = Duration::from_secs(3);
 const RECONNECTION_ROUND_TRIPS: u32 = 6;
@@ -72,7 +74,8 @@ impl Timeline {
                 let round_trip = leader.and_then(|leader| network.round_trip(node.party(), leader));
                 let mut parties = leader.into_iter().chain([node.party()]);
                 let is_disturbed = parties.any(|party| network.is_disturbed_since(party, slot_start));
-                if node.is_running() && (round_trip.is_none() || is_disturbed) {
+                let is_reachable = round_trip.is_some_and(|round_trip| round_trip <= WAIT_MAX);
+                if node.is_running() && (!is_reachable || is_disturbed) {
                     unreachable_at[index] = Some(Instant::now());
                 }
                 let round_trip = round_trip.unwrap_or_default();
