@@ -3,7 +3,7 @@
 use serde_json::json;
 use sluice_proto::{
     admin::{Delete, Operation, operation},
-    model::{Kind, Ref},
+    model::{self, Kind, Ref},
 };
 use tonic::Code;
 
@@ -86,7 +86,13 @@ pub(super) async fn delete_log_group(step: &Step<'_>) -> Result<()> {
         return unless_missing(step.call(request).await).map(drop);
     }
     let admin = step.authorize(request)?.admin;
-    let target = Ref { kind: Kind::LogGroup.into(), ids: vec![stored_name(&step.text("LogGroupName"))] };
+    let name = step.text("LogGroupName");
+    // As in `DeleteLogGroup`, another owner's group counts as missing. Deleting it directly would be denied.
+    let group = admin.find_named::<model::LogGroup>(&name).await.map_err(|error| step.error(error))?;
+    if group.is_none() {
+        return Ok(());
+    }
+    let target = Ref { kind: Kind::LogGroup.into(), ids: vec![stored_name(&name)] };
     let delete = Delete { target: Some(target), expected_version: None, retain_log_events: true };
     match admin.change(vec![Operation { kind: Some(operation::Kind::Delete(delete)) }]).await {
         Err(error) if !error.is(Code::NotFound) => Err(step.error(error)),
