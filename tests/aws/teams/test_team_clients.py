@@ -45,7 +45,7 @@ def test_two_teams_apply_the_terraform_example(tmp_path):
             for file in projects[team].directory.glob("*.tf"):
                 file.write_text(re.sub(r'(name += "/?)(pets|orders|gateway|gold|alice)', rf"\1{team}-\2", file.read_text()))
             outputs[team] = projects[team].apply()
-            nodes.cli("vpc-link", "set", f"{team}-orders", "--target", orders.address)
+            nodes.cli("vpc-link", "set", f"{team}-orders", "--team", team, "--target", orders.address)
         for team, other in [("alpha", "omega"), ("omega", "alpha")]:
             eventually(lambda team=team: check_created(gateway, outputs[team]))
             (projects[team].directory / "lists.tf").write_text(LISTS)
