@@ -64,7 +64,12 @@ class Objects:
             request(f"{gateway}/prod/a", headers={"Host": self.resolve("${Rest#}.execute-api.localhost")})
             assert self.call(owner, "logs.FilterLogEvents")["events"] and self.call(owner, "cloudwatch.GetMetricStatistics")["Datapoints"]
 
+        def has_alarm_history():
+            assert self.call(owner, "cloudwatch.DescribeAlarmHistory")["AlarmHistoryItems"]
+
         eventually(has_telemetry, timeout=120)
+        # The alarm first changes its state after the minute of those requests has ended.
+        eventually(has_alarm_history, timeout=180)
 
     def create_stack(self, cases):
         changes = {
