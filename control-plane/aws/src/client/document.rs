@@ -80,11 +80,22 @@ pub(super) fn declare_levels(operation: &mut Operation) {
     put.client_level = LEVEL;
     let Some(kind) = put.document.as_mut().and_then(|document| document.kind.as_mut()) else { return };
     // A leader of an earlier release then rejects the fields that it would otherwise ignore. It judges those of lower levels itself.
-    match_document!(kind, document => {
-        if document.level_needed() >= FIFTH {
-            *document.level_mut() = document.level_needed();
+    let level = level_of_settings(kind);
+    if level >= FIFTH {
+        match_document!(kind, document => *document.level_mut() = level);
+    }
+}
+
+/// Returns the feature level that a document needs without its internal fields. The leader sets those only if the cluster's level
+/// allows them, so a write that carries one is valid at a lower level too.
+fn level_of_settings(kind: &document::Kind) -> u32 {
+    match kind {
+        document::Kind::Function(function) => {
+            model::Function { reservation_caps_queues: false, ..function.clone() }.level_needed()
         }
-    });
+        document::Kind::Alarm(alarm) => model::Alarm { publishes_to_topics: None, ..alarm.clone() }.level_needed(),
+        kind => match_document!(kind, document => document.level_needed()),
+    }
 }
 
 /// Returns the operation that deletes a document.
