@@ -2,7 +2,7 @@
 
 use std::{collections::BTreeSet, fmt, sync::Arc};
 
-use sluice_model::codes;
+use sluice_model::{codes, level::FOURTH};
 use sluice_plan::{error, planner::FunctionHosts};
 use sluice_proto::{
     admin::{FunctionRuntimes, NodeLine},
@@ -31,7 +31,8 @@ impl FunctionHosts for ConnectedHosts {
     }
 
     fn is_known(&self) -> bool {
-        self.0.here().is_some()
+        let Some(connected) = self.0.here() else { return false };
+        !self.0.nodes().iter().any(|node| connected.contains(&node.id) && lacks_runtime_report(node))
     }
 
     fn runtimes(&self) -> Vec<(String, FunctionRuntimes)> {
@@ -39,6 +40,12 @@ impl FunctionHosts for ConnectedHosts {
         let nodes = self.0.nodes().into_iter().filter(|node| connected.contains(&node.id));
         nodes.filter_map(|node| Some((node.id, node.health?.function_runtimes?))).collect()
     }
+}
+
+/// Returns whether a node has yet to report its runtimes. It first has to probe its interpreters. Nodes below level 4 may never report.
+fn lacks_runtime_report(node: &NodeLine) -> bool {
+    let has_report = node.health.as_ref().is_some_and(|health| health.function_runtimes.is_some());
+    node.runs_functions == Some(true) && node.level >= FOURTH && !has_report
 }
 
 fn warning(connected: &BTreeSet<String>, nodes: &[NodeLine]) -> Option<Diagnostic> {
@@ -67,7 +74,23 @@ fn warning(connected: &BTreeSet<String>, nodes: &[NodeLine]) -> Option<Diagnosti
 
 #[cfg(test)]
 mod tests {
+    use sluice_proto::admin::NodeHealth;
+
     use super::*;
+
+    #[test]
+    fn only_a_node_that_will_report_its_runtimes_is_awaited() {
+        let starting = NodeLine { runs_functions: Some(true), level: FOURTH, ..NodeLine::default() };
+        let health = |function_runtimes| Some(NodeHealth { function_runtimes, ..NodeHealth::default() });
+        assert!(lacks_runtime_report(&starting));
+        assert!(lacks_runtime_report(&NodeLine { health: health(None), ..starting.clone() }));
+        assert!(!lacks_runtime_report(&NodeLine {
+            health: health(Some(FunctionRuntimes::default())),
+            ..starting.clone()
+        }));
+        assert!(!lacks_runtime_report(&NodeLine { runs_functions: Some(false), ..starting.clone() }));
+        assert!(!lacks_runtime_report(&NodeLine { level: FOURTH - 1, ..starting }));
+    }
 
     #[test]
     fn connected_nodes_that_run_no_functions_cause_a_warning() {
