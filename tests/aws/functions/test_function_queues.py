@@ -41,7 +41,7 @@ def start_limited(start, production):
     def create(processes, **options):
         member = production.member("--max-function-processes", str(processes), "--allowed-networks", "127.0.0.0/8")
         worker = start(cluster=member, marked=False, **options)
-        production.cli("credential", "set", worker.name, "--for-functions")
+        production.cli("credential", "set", worker.name, "--team", member.team, "--for-functions")
         return worker
 
     return create
@@ -214,7 +214,7 @@ def test_a_window_collects_a_batch_and_an_event_has_at_most_6_mb(start):
 
 
 @pytest.mark.slow
-def test_disabling_leaves_messages_in_the_queue_and_restarts_no_process(start_limited, production):
+def test_disabling_leaves_messages_in_the_queue_and_restarts_no_process(start_limited):
     worker = start_limited(1)
     worker.connect()
     with blocked(worker):
@@ -223,7 +223,7 @@ def test_disabling_leaves_messages_in_the_queue_and_restarts_no_process(start_li
             expect(lambda: worker.running, count)
     worker.wait_until_empty()
     worker.update(Enabled=False)
-    production.cli("function", "set", worker.name, "--description", "this command waits until every node has the change")
+    worker.cluster.cli("function", "set", worker.name, "--description", "this command waits until every node has the change")
     # The polls in flight end within 5 s.
     time.sleep(6)
     worker.send("c")
