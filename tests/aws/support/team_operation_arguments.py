@@ -1,6 +1,7 @@
 """Arguments that aim any AWS operation at the objects of `stack_resource_cases`. The operations come from botocore's models."""
 
 import datetime
+import functools
 import json
 import re
 
@@ -8,7 +9,7 @@ from edge_support import visibility
 from harness import archive
 from stack_resource_cases import RULE, STAGE_ARN, definition, policy
 
-NOW, HOUR = datetime.datetime.now(datetime.UTC), datetime.timedelta(hours=1)
+HOUR = datetime.timedelta(hours=1)
 CODE = archive({"index.py": "changed"})
 TEMPLATE = json.dumps({"Resources": {"Key": {"Type": "AWS::ApiGateway::ApiKey"}}})
 TRUST = json.dumps(policy("sts:AssumeRole", Principal={"AWS": "*"}))
@@ -25,7 +26,7 @@ MEMBERS = {
         "keyType": "API_KEY", "usagePlanId": "${Plan#}", "clientCertificateId": "${Client#}", "vpcLinkId": "${Link}", "domainName": "${Domain}",
         "basePath": "(none)", "resourceArn": ARN + "/restapis/${Rest#}", "cloneFrom": "${Rest#}", "regionalCertificateArn": "${Certificate}",
         "apiStages": [{"apiId": "${Rest#}", "stage": "prod"}], "includeValue": True, "includeValues": True, "exportType": "oas30",
-        "sdkType": "javascript", "startDate": str(NOW.date()), "endDate": str(NOW.date()), "authorizationType": "NONE", "mode": "merge",
+        "sdkType": "javascript", "authorizationType": "NONE", "mode": "merge",
         "patchOperations": [{"op": "replace", "path": "/description", "value": "changed"}], "body": json.dumps(definition("/b")),
     },
     "apigatewayv2": {
@@ -52,7 +53,7 @@ MEMBERS = {
         "policyDocument": json.dumps(policy("logs:*", Principal="*", Resource="*")),
     },
     "cloudwatch": {
-        "AlarmName": "${Alarm}", "AlarmNames": ["${Alarm}"], "ResourceARN": "${Alarm.Arn}", **METRIC, "StartTime": NOW - HOUR, "EndTime": NOW + HOUR,
+        "AlarmName": "${Alarm}", "AlarmNames": ["${Alarm}"], "ResourceARN": "${Alarm.Arn}", **METRIC,
         "Period": 60, "Statistic": "Sum", "Statistics": ["SampleCount"], "Threshold": 5, "EvaluationPeriods": 1, "ComparisonOperator": "LessThanThreshold",
         "MetricDataQueries": [{"Id": "count", "MetricStat": {"Metric": METRIC, "Period": 60, "Stat": "SampleCount"}}],
     },
@@ -94,9 +95,21 @@ OVERRIDES = {
 }
 
 
+@functools.cache
+def now():
+    """The time of the first call. A constant would be too old, because pytest can import this module hours before its tests run."""
+    return datetime.datetime.now(datetime.UTC)
+
+
+def periods():
+    """The members that select recent usage and metrics, by service."""
+    today = str(now().date())
+    return {"apigateway": {"startDate": today, "endDate": today}, "cloudwatch": {"StartTime": now() - HOUR, "EndTime": now() + HOUR}}
+
+
 def arguments(service, operation):
     """Sets the members that have a value above, and fills the other required ones."""
-    values = dict(MEMBERS[service])
+    values = MEMBERS[service] | periods().get(service, {})
     for pattern, overrides in OVERRIDES.items():
         if re.fullmatch(pattern, f"{service}.{operation.name}"):
             values |= overrides
@@ -115,4 +128,4 @@ def filler(shape):
         case "string":
             return shape.enum[0] if shape.enum else "team"
         case other:
-            return {"boolean": False, "timestamp": NOW, "blob": b"team"}.get(other, 1)
+            return {"boolean": False, "timestamp": now(), "blob": b"team"}.get(other, 1)
