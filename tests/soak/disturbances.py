@@ -12,7 +12,7 @@ from typing import Any
 from cluster import TIMEOUT
 from report import expect
 
-SLOW_TEMPLATE = '#foreach($a in [1..20])#foreach($b in [1..500])#set($c = $a * $b)#end#end{"statusCode": 200}'
+SLOW_TEMPLATE = '#foreach($a in [1..100])#foreach($b in [1..500])#set($c = $a * $b)#end#end{"statusCode": 200}'
 # Enough requests at once for a queue of over a second, in an optimized build too.
 OVERLOAD_CLIENTS, OVERLOAD_SECONDS = 900, 4
 SLOW_LEADER_SECONDS = 5
