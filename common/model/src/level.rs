@@ -13,7 +13,7 @@ use crate::catalog::describe;
 /// The newest feature level that this release supports, which its nodes report to the leader.
 ///
 /// A build with the feature `next-level` simulates the following release for upgrade tests: it supports one more level.
-pub const LEVEL: u32 = if cfg!(feature = "next-level") { NEXT } else { FIFTH };
+pub const LEVEL: u32 = if cfg!(feature = "next-level") { NEXT } else { SIXTH };
 /// The level of release 0.1.0, which every node supports.
 pub const FIRST: u32 = 1;
 /// The level of every field, table and command that release 0.2.0 added.
@@ -22,10 +22,12 @@ pub const SECOND: u32 = 2;
 pub const THIRD: u32 = 3;
 /// The level of every field, table and command that release 0.4.0 added.
 pub const FOURTH: u32 = 4;
-/// The level of every field, table and command added since release 0.4.0.
+/// The level of every field, table and command that release 0.5.0 added.
 pub const FIFTH: u32 = 5;
+/// The level of every field, table and command added since release 0.5.0.
+pub const SIXTH: u32 = 6;
 /// The level of the following release, which only upgrade tests use.
-pub const NEXT: u32 = FIFTH + 1;
+pub const NEXT: u32 = SIXTH + 1;
 
 /// A configuration document that records the feature level it requires.
 pub trait Leveled {

@@ -237,7 +237,7 @@ def test_stacks_from_before_level_5_keep_working(tmp_path, monkeypatch, origin):
             assert [value_of(client, version) for client in ssm] == [REGION, REGION]
 
         def is_upgraded():
-            assert nodes.cli("cluster", "status")["level"] == 5
+            assert nodes.cli("cluster", "status")["level"] >= 5
 
         if origin == "level-4":
             shop.update(MORE)

@@ -250,6 +250,13 @@ fn each_version_has_a_level_and_a_schema_of_its_own() {
 }
 
 #[test]
+fn the_console_declares_the_level_of_its_release() {
+    let source = include_str!("../../../control-plane/console/web/src/api/documents.ts");
+    let declaration = format!("const FEATURE_LEVEL = {};", level::LEVEL);
+    assert!(source.contains(&declaration), "the console's api/documents.ts needs `{declaration}`");
+}
+
+#[test]
 fn a_document_field_needs_the_level_of_its_first_release() {
     let additions = additions(".sluice.model.v1.Document");
     assert!(!additions.is_empty());

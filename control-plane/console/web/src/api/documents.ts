@@ -157,8 +157,8 @@ export function useNames(kind: "restApi" | "usagePlan"): (id: string) => string 
   return (id) => names.get(id) ?? id;
 }
 
-/** The highest feature level whose fields the console knows. */
-const FEATURE_LEVEL = 5;
+/** The highest feature level whose fields the console knows. A test compares it with `LEVEL` in common/model. */
+const FEATURE_LEVEL = 6;
 
 /** Returns the operation that stores a document. Version 0 requires that it does not exist. */
 export function put(kind: KindName, draft: JsonObject, version: bigint | "any" = 0n): Operation {
