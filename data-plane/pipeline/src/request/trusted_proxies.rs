@@ -2,7 +2,7 @@
 //!
 //! Headers from an untrusted peer never change them. The PROXY protocol is handled by the server, before this module.
 
-use std::net::IpAddr;
+use std::net::{IpAddr, Ipv4Addr};
 use std::num::NonZeroU16;
 
 use http::uri::Authority;
@@ -14,6 +14,8 @@ use crate::request::headers::host;
 
 /// The header in which proxies list client addresses.
 const X_FORWARDED_FOR: &str = "x-forwarded-for";
+/// The address of a client for which a trusted proxy reports none. No host has it, so an operator has no reason to allow it.
+const UNKNOWN_CLIENT: IpAddr = IpAddr::V4(Ipv4Addr::UNSPECIFIED);
 
 /// The networks whose `X-Forwarded-*` headers are trusted.
 #[derive(Debug, Clone, Default)]
@@ -39,21 +41,19 @@ impl TrustedProxies {
 
     /// The client behind `peer`: the right-most entry of `X-Forwarded-For` that is not itself a trusted proxy.
     ///
-    /// An invalid entry ends the search, because the entries before it cannot be trusted either.
+    /// If that entry is not an address, the client is `0.0.0.0`: the entries before it cannot be trusted, and the proxy's own address may
+    /// be in an allowed network.
     pub fn client(&self, peer: IpAddr, headers: &HeaderMap) -> IpAddr {
         let peer = peer.to_canonical();
         if self.0.is_empty() || !self.trusts(peer) {
             return peer;
         }
         let mut client = peer;
-        for value in headers.get_all(X_FORWARDED_FOR).iter().rev() {
-            let Ok(text) = value.to_str() else { return client };
-            for entry in text.rsplit(',') {
-                let Some(address) = parse_entry(entry.trim()) else { return client };
-                client = address;
-                if !self.trusts(address) {
-                    return client;
-                }
+        for entry in entries_from_last(headers, X_FORWARDED_FOR) {
+            let Some(address) = entry.and_then(parse_entry) else { return UNKNOWN_CLIENT };
+            client = address;
+            if !self.trusts(address) {
+                break;
             }
         }
         client
@@ -87,7 +87,16 @@ impl TrustedProxies {
 
 /// The last entry of a list header. The nearest proxy wrote it; earlier entries may come from the client.
 pub(crate) fn last_entry<'a>(headers: &'a HeaderMap, name: &str) -> Option<&'a str> {
-    headers.get_all(name).iter().next_back()?.to_str().ok()?.rsplit(',').next().map(str::trim)
+    entries_from_last(headers, name).next().flatten()
+}
+
+/// Returns the entries of a list header in reverse order; `None` for one that is not ASCII.
+///
+/// A proxy may append to the client's line, so the line is split first: the client's bytes must not hide the proxy's entry.
+fn entries_from_last<'a>(headers: &'a HeaderMap, name: &str) -> impl Iterator<Item = Option<&'a str>> + use<'a> {
+    let lines = headers.get_all(name).into_iter().rev();
+    let entries = lines.flat_map(|line| line.as_bytes().rsplit(|byte| *byte == b','));
+    entries.map(|entry| str::from_utf8(entry.trim_ascii()).ok().filter(|text| text.is_ascii()))
 }
 
 /// The error for a string that is neither a CIDR block nor an IP address.
@@ -145,6 +154,7 @@ mod tests {
             ("10.0.0.1", "x-forwarded-port=81", "http 81"),
             ("10.0.0.1", "x-forwarded-proto=https,http x-forwarded-port=443,80", "http 80"),
             ("10.0.0.1", "x-forwarded-proto=http x-forwarded-proto=https", "https 443"),
+            ("10.0.0.1", "x-forwarded-proto=é,https x-forwarded-port=é,9443", "https 9443"),
             ("10.0.0.1", "x-forwarded-proto=https,ftp x-forwarded-port=65536", "http 8080"),
             ("10.0.0.1", "x-forwarded-proto=https x-forwarded-port=0", "https 443"),
         ] {
@@ -158,9 +168,22 @@ mod tests {
     }
 
     #[test]
-    fn an_invalid_forwarded_for_entry_stops_the_search() {
-        check("10.0.0.1", &["198.51.100.1, unknown"], "10.0.0.1");
-        check("10.0.0.1", &["198.51.100.1, unknown, 10.0.0.5"], "10.0.0.5");
+    fn an_invalid_entry_never_gives_the_client_a_proxys_address() {
+        check("10.0.0.1", &["198.51.100.1, unknown"], "0.0.0.0");
+        check("10.0.0.1", &["198.51.100.1, unknown, 10.0.0.5"], "0.0.0.0");
+        check("10.0.0.1", &["198.51.100.1, "], "0.0.0.0");
+        check("10.0.0.1", &["198.51.100.1", "é"], "0.0.0.0");
+    }
+
+    #[test]
+    fn no_byte_from_the_client_hides_the_proxys_entry() {
+        let trusted = TrustedProxies::parse(&["10.0.0.0/8"]).unwrap();
+        for byte in 0..=u8::MAX {
+            let line = [&[byte][..], b", 198.51.100.1"].concat();
+            let Ok(value) = http::HeaderValue::from_bytes(&line) else { continue };
+            let headers = HeaderMap::from_iter([(http::HeaderName::from_static(X_FORWARDED_FOR), value)]);
+            assert_eq!(trusted.client([10, 0, 0, 1].into(), &headers), IpAddr::from([198, 51, 100, 1]), "{byte}");
+        }
     }
 
     #[test]
