@@ -181,7 +181,7 @@ fn response_stream(body: Incoming, connection: Connection, pool: Pool) -> ByteSt
 fn origin_form<B>(mut request: Request<B>) -> Request<B> {
     let uri = std::mem::take(request.uri_mut());
     let host = uri.authority().and_then(|authority| authority.as_str().rsplit('@').next());
-    if let Some(host) = host.and_then(|host| HeaderValue::from_str(host).ok()) {
+    if let Some(host) = host.and_then(|host| HeaderValue::from_bytes(host.as_bytes()).ok()) {
         request.headers_mut().entry(header::HOST).or_insert(host);
     }
     *request.uri_mut() = uri.path_and_query().cloned().map_or_else(Uri::default, Uri::from);

@@ -311,7 +311,7 @@ pub fn has_cause<E: Error + 'static>(status: &Status) -> bool {
 fn headers(pairs: &[(&'static str, &str)]) -> Result<Arc<HeaderMap>, IdentityError> {
     let mut headers = HeaderMap::new();
     for (name, value) in pairs {
-        let mut value = HeaderValue::from_str(value)
+        let mut value = HeaderValue::from_bytes(value.as_bytes())
             .map_err(|_| IdentityError::certificate("a token or ID", "expected visible ASCII characters"))?;
         value.set_sensitive(true);
         headers.insert(HeaderName::from_static(name), value);

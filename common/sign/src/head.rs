@@ -65,7 +65,7 @@ pub(crate) fn read(head: &[u8], payload: &str) -> Result<Parts, Unsigned> {
     let uri = Uri::builder().scheme("http").authority(host).path_and_query(target).build();
     let request = Request::builder().method(method).uri(uri.map_err(|error| Unsigned::Unfit(error.to_string()))?);
     let (mut parts, ()) = request.body(()).map_err(|error| Unsigned::Unfit(error.to_string()))?.into_parts();
-    headers.insert(CONTENT_SHA256, HeaderValue::from_str(payload).map_err(|_| invalid("a hash"))?);
+    headers.insert(CONTENT_SHA256, HeaderValue::from_bytes(payload.as_bytes()).map_err(|_| invalid("a hash"))?);
     parts.headers = headers;
     Ok(parts)
 }

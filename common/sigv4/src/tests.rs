@@ -37,7 +37,7 @@ impl<'a> SuiteRequest<'a> {
                     (name, format!("{} {field}", before.to_str().unwrap()))
                 }
             };
-            headers.append(name.clone(), HeaderValue::from_str(value.trim()).unwrap());
+            headers.append(name.clone(), HeaderValue::from_bytes(value.trim().as_bytes()).unwrap());
             last = Some(name);
         }
         Self { verb, target: target.strip_suffix(" HTTP/1.1").unwrap(), headers, body }

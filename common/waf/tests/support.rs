@@ -2,7 +2,7 @@
 
 use std::{sync::Arc, time::Instant};
 
-use http::{HeaderMap, HeaderName};
+use http::{HeaderMap, HeaderName, HeaderValue};
 use serde_json::{Value, json};
 use sluice_model::AwsAccount;
 use sluice_proto::model::{RuleGroup, WebAcl};
@@ -94,8 +94,11 @@ impl Firewall {
         let (method, target) = lines.next().and_then(|line| line.split_once(' ')).expect("a request line");
         let (path, query) = target.split_once('?').unwrap_or((target, ""));
         let headers = lines.filter_map(|line| line.split_once(": "));
-        let headers: HeaderMap =
-            headers.filter_map(|(name, value)| Some((name.parse::<HeaderName>().ok()?, value.parse().ok()?))).collect();
+        let headers: HeaderMap = headers
+            .filter_map(|(name, value)| {
+                Some((name.parse::<HeaderName>().ok()?, HeaderValue::from_bytes(value.as_bytes()).ok()?))
+            })
+            .collect();
         let host = headers.get("host").and_then(|host| host.to_str().ok()).unwrap_or("api.example.com");
         let head = RequestHead { client: [192, 0, 2, 1].into(), method, host, path, query, headers: &headers };
         let databases = GeoDatabases::default();

@@ -77,5 +77,5 @@ pub(crate) fn json(value: &serde_json::Value) -> Response {
 }
 
 pub(crate) fn redirect(location: &str) -> Response {
-    (StatusCode::FOUND, [(header::LOCATION, location)]).into_response()
+    (StatusCode::FOUND, [(header::LOCATION, location.as_bytes())]).into_response()
 }

@@ -231,7 +231,7 @@ async fn next(requests_sender: &mpsc::Sender<ApiRequest>, streams: &ResponseStre
         .header("lambda-runtime-aws-request-id", invocation.request_id)
         .header("lambda-runtime-deadline-ms", invocation.deadline_ms.to_string())
         .header("lambda-runtime-invoked-function-arn", invocation.function_arn)
-        .header("lambda-runtime-trace-id", invocation.trace_id);
+        .header("lambda-runtime-trace-id", invocation.trace_id.into_bytes());
     if let Some(context) = invocation.client_context {
         response = response.header("lambda-runtime-client-context", context);
     }

@@ -46,7 +46,7 @@ pub fn answer(mock: &Mock, headers: &HeaderMap, values: &dyn Values) -> Result<B
         let Some(name) = answered_as(&mapping.name) else { continue };
         let mut set = false;
         values.each(&mapping.value, &mut |value| {
-            let Ok(value) = HeaderValue::from_str(value) else { return };
+            let Ok(value) = HeaderValue::from_bytes(value.as_bytes()) else { return };
             if set {
                 headers.append(name.clone(), value);
             } else {

@@ -145,7 +145,7 @@ fn headers(file: &Path) -> Result<HeaderMap, ReceiverFailure> {
     let mut headers = HeaderMap::new();
     for (at, line) in read("otlp.headers_file", file)?.lines().enumerate().filter(|(_, line)| !line.trim().is_empty()) {
         let header = line.split_once(':').and_then(|(name, value)| {
-            Some((HeaderName::try_from(name.trim()).ok()?, HeaderValue::try_from(value.trim()).ok()?))
+            Some((HeaderName::try_from(name.trim()).ok()?, HeaderValue::from_bytes(value.trim().as_bytes()).ok()?))
         });
         let wrong = || ReceiverFailure::Header { file: file.to_owned(), line: at + 1 };
         let (name, mut value) = header.ok_or_else(wrong)?;

@@ -129,7 +129,8 @@ fn a_caller_has_one_key_and_spells_it_exactly() {
             ("one, twice", &[KEY, KEY], 403),
         ];
         for (what, keys, expect) in cases {
-            let request = keys.iter().fold(get("/dev/pets"), |request, key| request.header("X-API-Key", *key));
+            let request =
+                keys.iter().fold(get("/dev/pets"), |request, key| request.header("X-API-Key", key.as_bytes()));
             assert_eq!(rig.status_of(request).await, expect, "{what}");
         }
         assert_eq!(rig.status_of(get(&format!("/dev/pets?x-api-key={KEY}"))).await, 403, "in the query");

@@ -23,7 +23,7 @@ fn rig() -> Rig {
 
 async fn send(rig: &Rig, path: &str, headers: &[(&str, &str)]) -> String {
     let request = http::Request::get(path).header("host", HOST);
-    let request = headers.iter().fold(request, |request, (name, value)| request.header(*name, *value));
+    let request = headers.iter().fold(request, |request, (name, value)| request.header(*name, value.as_bytes()));
     let (head, body) = rig.send(request, Ok(RequestBody::empty())).await.into_parts();
     body.collect().await.unwrap();
     head.headers["x-amzn-requestid"].to_str().unwrap().to_owned()

@@ -113,7 +113,7 @@ async fn check(gateway: &Gateway, case: &Case) {
     let host = case.host.as_deref().unwrap_or("pets.execute-api.localhost");
     let mut request = http::Request::builder().method(verb).uri(target).header("host", host);
     for (name, value) in &case.send {
-        request = request.header(name, value);
+        request = request.header(name, value.as_bytes());
     }
     let (mut parts, ()) = request.body(()).unwrap().into_parts();
     let peer = case.peer.as_deref().unwrap_or("127.0.0.1").parse().unwrap();

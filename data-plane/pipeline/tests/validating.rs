@@ -31,7 +31,7 @@ async fn send(rig: &Rig, target: &str, headers: &[(&str, &str)], body: &str) -> 
     let (verb, target) = target.split_once(' ').unwrap();
     let mut request = Request::builder().method(verb).uri(target).header("host", HOST);
     for (name, value) in headers {
-        request = request.header(*name, *value);
+        request = request.header(*name, value.as_bytes());
     }
     let response = rig.send(request, Ok(RequestBody::full(body.to_owned().into()))).await;
     let status = response.status().as_u16();

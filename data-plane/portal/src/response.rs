@@ -55,7 +55,7 @@ pub(crate) fn redirect(location: &str) -> Response<Bytes> {
 
 /// Adds a header, unless `value` has characters that a header cannot have.
 pub(crate) fn append(response: &mut Response<Bytes>, name: HeaderName, value: &str) {
-    if let Ok(value) = HeaderValue::from_str(value) {
+    if let Ok(value) = HeaderValue::from_bytes(value.as_bytes()) {
         response.headers_mut().append(name, value);
     }
 }

@@ -37,7 +37,8 @@ pub(crate) fn readdress(visit: &PortalVisit, parts: &mut request::Parts) -> Resu
     let target =
         if parts.uri.authority().is_some() { format!("{origin}{path}{query}") } else { format!("{path}{query}") };
     let outside = || PortalError::new(StatusCode::BAD_REQUEST, "the path leads outside this API");
-    let (uri, host_header) = target.parse::<Uri>().ok().zip(HeaderValue::from_str(host).ok()).ok_or_else(outside)?;
+    let (uri, host_header) =
+        target.parse::<Uri>().ok().zip(HeaderValue::from_bytes(host.as_bytes()).ok()).ok_or_else(outside)?;
     for name in REMOVED {
         parts.headers.remove(name);
     }

@@ -47,7 +47,7 @@ pub async fn call(
         request = request.header("host", to.to_string());
     }
     for (name, value) in headers {
-        request = request.header(*name, *value);
+        request = request.header(*name, value.as_bytes());
     }
     send(to, request.body(Full::new(body))?).await
 }

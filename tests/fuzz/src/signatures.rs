@@ -56,7 +56,9 @@ pub fn is_read(input: &[u8]) -> bool {
     let (path, query) = target.split_once('?').unwrap_or((target, ""));
     let mut headers = HeaderMap::new();
     for (name, value) in fields.lines().filter_map(|field| field.split_once(':')) {
-        if let (Ok(name), Ok(value)) = (HeaderName::from_bytes(name.as_bytes()), HeaderValue::from_str(value.trim())) {
+        if let (Ok(name), Ok(value)) =
+            (HeaderName::from_bytes(name.as_bytes()), HeaderValue::from_bytes(value.trim().as_bytes()))
+        {
             headers.append(name, value);
         }
     }

@@ -26,7 +26,7 @@ impl Backend {
     pub(crate) async fn start(spec: &Answer) -> Result<Self> {
         let mut response = Response::builder().status(spec.status);
         for (name, Values(values)) in &spec.headers {
-            response = values.iter().fold(response, |response, value| response.header(name, value));
+            response = values.iter().fold(response, |response, value| response.header(name, value.as_bytes()));
         }
         let response = response.body(spec.body.bytes()?)?;
         let listener = TcpListener::bind("127.0.0.1:0").await?;

@@ -77,7 +77,7 @@ async fn send(node: SocketAddr, request: &Request) -> Result<Response<Bytes>> {
     let host = format!("{API_ID}.execute-api.localhost");
     let mut head = http::Request::builder().method(verb).uri(format!("/{STAGE}{target}")).header("Host", host);
     for (name, Values(values)) in &request.headers {
-        head = values.iter().fold(head, |head, value| head.header(name, value));
+        head = values.iter().fold(head, |head, value| head.header(name, value.as_bytes()));
     }
     let signed = &request.signed;
     let body = request.body.bytes()?;

@@ -36,7 +36,7 @@ impl Cors {
         }
         let mut list = |field: &str, names: &[String], spell: fn(&str) -> String| {
             let names: Box<[String]> = names.iter().map(|name| spell(name.trim())).collect();
-            let joined = HeaderValue::try_from(names.join(","));
+            let joined = HeaderValue::from_bytes(names.join(",").as_bytes());
             if joined.is_err() {
                 let message = format!("expected names without control characters, found {names:?}");
                 problems.error("invalid-cors", format!("corsConfiguration.{field}"), message);
@@ -77,7 +77,7 @@ impl Cors {
             let mut names = requested.split(',').map(str::trim).filter(|name| !name.is_empty());
             // For browsers, `*` covers neither `Authorization` nor a request with credentials.
             let value = match list.contains(ANY) && !requested.is_empty() {
-                true => HeaderValue::from_str(requested).ok(),
+                true => HeaderValue::from_bytes(requested.as_bytes()).ok(),
                 false => names.all(|name| list.contains(name)).then(|| list.joined.clone())?,
             };
             response.extend(value.map(|value| (name, value)));

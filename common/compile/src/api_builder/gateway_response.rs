@@ -70,7 +70,7 @@ fn header(destination: &str, source: &str) -> Result<(HeaderName, ValueSource), 
 
 fn body(content_type: &str, text: &str, problems: &mut Diagnostics) -> Result<GatewayBody, Diagnostic> {
     let at = format!("responseTemplates[{content_type:?}]");
-    let header = HeaderValue::from_str(content_type).map_err(|_| {
+    let header = HeaderValue::from_bytes(content_type.as_bytes()).map_err(|_| {
         Diagnostic::error(
             "invalid-content-type",
             at.as_str(),

@@ -151,7 +151,7 @@ fn origin_of(scheme: Scheme, text: &str) -> Result<Origin, UriError> {
         scheme,
         host: host.trim_start_matches('[').trim_end_matches(']').to_ascii_lowercase().into(),
         port,
-        authority: HeaderValue::from_str(&header).expect("an authority has no control characters"),
+        authority: HeaderValue::from_bytes(header.as_bytes()).expect("an authority has no control characters"),
     })
 }
 

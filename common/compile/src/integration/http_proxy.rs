@@ -278,7 +278,7 @@ impl ProxyForm {
 pub(crate) fn header_mapping(at: &str, name: &str, value: ValueSource) -> Result<HeaderMapping, Diagnostic> {
     let name = value_source::header_name(name).map_err(|error| source_diagnostic(at, name, error))?;
     if let ValueSource::Static(text) = &value
-        && HeaderValue::from_str(text).is_err()
+        && HeaderValue::from_bytes(text.as_bytes()).is_err()
     {
         // The value is omitted because it may be a decrypted credential.
         let message = "a header value must not contain control characters";

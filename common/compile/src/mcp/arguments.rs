@@ -94,7 +94,7 @@ impl McpTool {
         if self.excluded_paths.iter().any(|excluded| excluded.matches(&path)) {
             return Err("the arguments would select a path that this server does not offer".to_owned());
         }
-        if let Ok(accept) = HeaderValue::from_str(&self.accept) {
+        if let Ok(accept) = HeaderValue::from_bytes(self.accept.as_bytes()) {
             request.headers.insert(header::ACCEPT, accept);
         }
         Ok(request)
@@ -151,12 +151,13 @@ impl McpToolRequest {
                 self.query.extend(pairs.all);
             }
             Target::Header(name, style) => {
-                let value = HeaderValue::try_from(style.write(value, str::to_owned));
+                let value = HeaderValue::from_bytes(style.write(value, str::to_owned).as_bytes());
                 self.headers.insert(name, value.map_err(|_| "cannot contain control characters")?);
             }
             Target::Body(media_type, encoding) => {
                 self.body = body(*encoding, value)?.into();
-                let media_type = HeaderValue::from_str(media_type).map_err(|_| "has an invalid media type")?;
+                let media_type =
+                    HeaderValue::from_bytes(media_type.as_bytes()).map_err(|_| "has an invalid media type")?;
                 self.headers.insert(header::CONTENT_TYPE, media_type);
             }
         }

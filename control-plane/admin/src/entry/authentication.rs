@@ -87,7 +87,7 @@ impl<R: Replica> Authentication<R> {
                 return Ok(&self.authenticated);
             }
             ClientCredential::OperatorToken(token) => {
-                let value = HeaderValue::try_from(format!("Bearer {}", token.expose()));
+                let value = HeaderValue::from_bytes(format!("Bearer {}", token.expose()).as_bytes());
                 let value = value.map_err(|_| Status::unauthenticated("the operator token has invalid characters"))?;
                 request.headers_mut().insert(AUTHORIZATION, value);
                 Proof::NoCertificate

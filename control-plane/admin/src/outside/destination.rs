@@ -56,7 +56,9 @@ pub(super) fn resolve(
         outgoing.headers.append(name, value.clone());
     }
     let host = outgoing.uri.authority().and_then(|authority| authority.as_str().rsplit('@').next());
-    outgoing.headers.insert(header::HOST, HeaderValue::from_str(host.unwrap_or_default()).map_err(rejected)?);
+    outgoing
+        .headers
+        .insert(header::HOST, HeaderValue::from_bytes(host.unwrap_or_default().as_bytes()).map_err(rejected)?);
     outgoing
         .headers
         .insert(header::USER_AGENT, HeaderValue::from_static(concat!("sluice/", env!("CARGO_PKG_VERSION"))));

@@ -56,7 +56,8 @@ impl FunctionCalls for FunctionCallService {
         let service =
             find_service(&name).ok_or_else(|| Status::invalid_argument(format!("Sluice has no service {name}")))?;
         let builder = http::Request::builder().method(method.as_str()).uri(target);
-        let built = headers.into_iter().fold(builder, |builder, (name, value)| builder.header(name, value)).body(());
+        let built =
+            headers.into_iter().fold(builder, |builder, (name, value)| builder.header(name, value.as_bytes())).body(());
         let mut exchange = Exchange {
             head: built.map_err(|error| Status::invalid_argument(error.to_string()))?.into_parts().0,
             body: RequestBody::new(Body::empty()),

@@ -65,7 +65,7 @@ impl ActingTeam {
 impl Client {
     /// Makes every call within `team`, for the global `--team` flag.
     pub(super) fn scope_to_team(&mut self, team: &str) -> Result<(), CliError> {
-        let value = http::HeaderValue::from_str(team).ok().filter(|_| is_name(team) && team != PLATFORM);
+        let value = http::HeaderValue::from_bytes(team.as_bytes()).ok().filter(|_| is_name(team) && team != PLATFORM);
         let value = value.ok_or_else(|| {
             CliError::usage(format!(
                 "--team needs a team's name, found `{team}`; omit the flag to act for the platform"

@@ -76,7 +76,7 @@ impl ControlClient {
         let builder = reply
             .headers
             .into_iter()
-            .fold(Response::builder().status(status), |builder, (name, value)| builder.header(name, value));
+            .fold(Response::builder().status(status), |builder, (name, value)| builder.header(name, value.as_bytes()));
         builder
             .body(reply.body)
             .map_err(|error| CallError::unavailable(format!("The control node's response is invalid: {error}")))

@@ -201,7 +201,7 @@ fn rejection(Diagnostic { code, message, .. }: Diagnostic) -> CallError {
 }
 
 fn set(response: &mut Response<Bytes>, name: &'static str, value: &str) {
-    if let Ok(value) = HeaderValue::from_str(value) {
+    if let Ok(value) = HeaderValue::from_bytes(value.as_bytes()) {
         response.headers_mut().insert(name, value);
     }
 }

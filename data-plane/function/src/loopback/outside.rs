@@ -83,7 +83,7 @@ fn request_head(call: &AwsCall, url: &str) -> Option<Parts> {
     head.method = call.method.clone();
     head.uri = Uri::try_from(url).ok()?;
     head.headers.extend(call.operation_headers().map(|(name, value)| (name.clone(), value.clone())));
-    let host = HeaderValue::from_str(head.uri.authority()?.as_str().rsplit('@').next()?).ok()?;
+    let host = HeaderValue::from_bytes(head.uri.authority()?.as_str().rsplit('@').next()?.as_bytes()).ok()?;
     head.headers.insert(header::HOST, host);
     Some(head)
 }

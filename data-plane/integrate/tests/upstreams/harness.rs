@@ -182,7 +182,7 @@ pub(crate) fn proxy(port: u16) -> HttpProxy {
 }
 
 pub(crate) fn proxy_to(scheme: Scheme, host: &str, port: u16) -> HttpProxy {
-    let authority = HeaderValue::from_str(&format!("{host}:{port}")).unwrap();
+    let authority = HeaderValue::from_bytes(format!("{host}:{port}").as_bytes()).unwrap();
     let origin = Arc::new(Origin { scheme, host: host.into(), port, authority });
     HttpProxy {
         verb: None,

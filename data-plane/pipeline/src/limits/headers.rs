@@ -87,7 +87,7 @@ impl RateLimitStatus {
     pub(crate) fn add_to(&self, headers: &mut HeaderMap) {
         let Self { policy, quota, window_s, remaining } = self;
         let mut put = |name: HeaderName, text: String| {
-            if let Ok(value) = HeaderValue::from_str(&text) {
+            if let Ok(value) = HeaderValue::from_bytes(text.as_bytes()) {
                 headers.append(name, value);
             }
         };

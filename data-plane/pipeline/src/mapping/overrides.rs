@@ -23,7 +23,7 @@ pub(super) fn overridden<'v>(
     let headers = set.header.iter().filter_map(|(name, value)| {
         let name = HeaderName::from_bytes(name.as_bytes()).ok()?;
         // Ignore an override that is not a valid header value.
-        HeaderValue::from_str(value).ok().map(|_| HeaderMapping { name, value: fixed(value) })
+        HeaderValue::from_bytes(value.as_bytes()).ok().map(|_| HeaderMapping { name, value: fixed(value) })
     });
     let headers: Vec<_> = headers.collect();
     let unchanged = own.headers.iter().filter(|mapped| headers.iter().all(|new| new.name != mapped.name)).cloned();

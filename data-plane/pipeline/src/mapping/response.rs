@@ -266,7 +266,7 @@ impl IntegrationResponse<'_> {
 
 /// Converts text to a header value, or returns `None` if it contains invalid characters.
 fn header_value(text: &str) -> Option<HeaderValue> {
-    HeaderValue::from_str(text).ok()
+    HeaderValue::from_bytes(text.as_bytes()).ok()
 }
 
 /// Applies `$context.responseOverride` and returns the final status.

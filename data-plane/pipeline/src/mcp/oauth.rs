@@ -54,6 +54,6 @@ impl<'a> TokenRequirements<'a> {
             [("resource_metadata", metadata_url), ("scope", &scopes), ("error", error.unwrap_or_default())];
         let attributes = attributes.iter().filter(|(_, value)| !value.is_empty());
         let attributes: Vec<_> = attributes.map(|(name, value)| format!("{name}={value:?}")).collect();
-        HeaderValue::try_from(format!("Bearer {}", attributes.join(", "))).ok()
+        HeaderValue::from_bytes(format!("Bearer {}", attributes.join(", ")).as_bytes()).ok()
     }
 }

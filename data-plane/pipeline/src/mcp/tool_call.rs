@@ -84,7 +84,7 @@ pub(crate) fn request_head(
         head.headers.insert(header::CONTENT_LENGTH, call.body.len().into());
     }
     head.headers.insert(header::ACCEPT_ENCODING, HeaderValue::from_static("identity"));
-    head.headers.insert(TOOL_HEADER, HeaderValue::from_str(&tool.name).map_err(|error| error.to_string())?);
+    head.headers.insert(TOOL_HEADER, HeaderValue::from_bytes(tool.name.as_bytes()).map_err(|error| error.to_string())?);
     let mut query: Vec<String> =
         caller.uri.query().into_iter().filter(|own| !own.is_empty()).map(str::to_owned).collect();
     let own_names = || caller.uri.query().unwrap_or_default().split('&').filter_map(|pair| pair.split('=').next());

@@ -50,7 +50,7 @@ pub(crate) fn respond(fault: &Fault, exchange: &Exchange, view: Option<&Snapshot
         reply.headers_mut().entry(header::RETRY_AFTER).or_insert(seconds.into());
     }
     let challenge = fault.details.as_ref().and_then(|details| details.challenge.as_deref());
-    if let Some(challenge) = challenge.and_then(|text| HeaderValue::from_str(text).ok()) {
+    if let Some(challenge) = challenge.and_then(|text| HeaderValue::from_bytes(text.as_bytes()).ok()) {
         reply.headers_mut().entry(header::WWW_AUTHENTICATE).or_insert(challenge);
     }
     exchange.explain_test(fault.phase, "refused", || {
@@ -164,7 +164,7 @@ fn build_custom_response(
     }
     for (name, source) in custom.headers.iter().filter(|(name, _)| !frames_or_connects(name.as_str())) {
         // An invalid header value is omitted, like an absent one.
-        let value = values.value(source).and_then(|value| HeaderValue::from_str(&value).ok());
+        let value = values.value(source).and_then(|value| HeaderValue::from_bytes(value.as_bytes()).ok());
         if let Some(value) = value {
             reply.headers_mut().insert(name.clone(), value);
         }

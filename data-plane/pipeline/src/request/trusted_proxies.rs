@@ -114,13 +114,15 @@ fn parse_entry(entry: &str) -> Option<IpAddr> {
 
 #[cfg(test)]
 mod tests {
+    use http::{HeaderName, HeaderValue};
+
     use super::*;
 
     fn check(peer: &str, forwarded: &[&str], expect: &str) {
         let trusted = TrustedProxies::parse(&["10.0.0.0/8", "127.0.0.1", "fd00::/8"]).unwrap();
         let mut headers = HeaderMap::new();
         for value in forwarded {
-            headers.append(X_FORWARDED_FOR, value.parse().unwrap());
+            headers.append(X_FORWARDED_FOR, HeaderValue::from_bytes(value.as_bytes()).unwrap());
         }
         let client = trusted.client(peer.parse().unwrap(), &headers);
         assert_eq!(client, expect.parse::<IpAddr>().unwrap(), "{peer} {forwarded:?}");
@@ -159,7 +161,8 @@ mod tests {
             ("10.0.0.1", "x-forwarded-proto=https x-forwarded-port=0", "https 443"),
         ] {
             let pairs = headers.split(' ').map(|pair| pair.split_once('=').unwrap());
-            let request = pairs.fold(http::Request::builder(), |request, (name, value)| request.header(name, value));
+            let request =
+                pairs.fold(http::Request::builder(), |request, (name, value)| request.header(name, value.as_bytes()));
             let connection = Connection::new(peer.parse().unwrap(), 8080, Scheme::Http);
             let forwarded = trusted.forwarded(&connection, &request.body(()).unwrap().into_parts().0);
             let effective = forwarded.as_deref().unwrap_or(&connection);
@@ -180,8 +183,8 @@ mod tests {
         let trusted = TrustedProxies::parse(&["10.0.0.0/8"]).unwrap();
         for byte in 0..=u8::MAX {
             let line = [&[byte][..], b", 198.51.100.1"].concat();
-            let Ok(value) = http::HeaderValue::from_bytes(&line) else { continue };
-            let headers = HeaderMap::from_iter([(http::HeaderName::from_static(X_FORWARDED_FOR), value)]);
+            let Ok(value) = HeaderValue::from_bytes(&line) else { continue };
+            let headers = HeaderMap::from_iter([(HeaderName::from_static(X_FORWARDED_FOR), value)]);
             assert_eq!(trusted.client([10, 0, 0, 1].into(), &headers), IpAddr::from([198, 51, 100, 1]), "{byte}");
         }
     }

@@ -313,13 +313,15 @@ fn request_head(test: &TestMethodRequest, stage: &Stage) -> Result<request::Part
         .body(())
         .map_err(|error| problem("invalid", "path", &error.to_string()))?;
     let headers = request.headers_mut();
-    headers.insert(header::HOST, HeaderValue::try_from(host).expect("ids and domains can stand in a header"));
+    headers
+        .insert(header::HOST, HeaderValue::from_bytes(host.as_bytes()).expect("ids and domains can stand in a header"));
     if !test.body.is_empty() {
         headers.insert(header::CONTENT_LENGTH, HeaderValue::from(test.body.len()));
     }
     for TestHeader { name, value } in &test.headers {
         let name = HeaderName::try_from(name).map_err(|error| problem("invalid", "headers", &error.to_string()))?;
-        let value = HeaderValue::try_from(value).map_err(|error| problem("invalid", "headers", &error.to_string()))?;
+        let value = HeaderValue::from_bytes(value.as_bytes())
+            .map_err(|error| problem("invalid", "headers", &error.to_string()))?;
         // The caller must not override the host or the body framing.
         if ![header::HOST, header::CONTENT_LENGTH, header::TRANSFER_ENCODING].contains(&name) {
             headers.append(name, value);

@@ -136,7 +136,7 @@ pub(super) fn keyed_template(key: &str, text: &str, problems: &mut Diagnostics) 
 
 fn template(content_type: &str, text: &str, problems: &mut Diagnostics) -> Option<ResponseTemplate> {
     let at = format!("responseTemplates[{content_type:?}]");
-    let Ok(header) = HeaderValue::from_str(content_type) else {
+    let Ok(header) = HeaderValue::from_bytes(content_type.as_bytes()) else {
         problems.error(
             "invalid-content-type",
             at,

@@ -208,7 +208,10 @@ fn request_of(view: &StateView, call: ForwardRequest, now_ms: u64) -> Result<Req
     headers.insert("te", HeaderValue::from_static("trailers"));
     // gRPC allows eight digits: 27 hours in milliseconds.
     let timeout = format!("{}m", call.timeout_ms.min(99_999_999));
-    headers.insert("grpc-timeout", HeaderValue::from_str(&timeout).expect("digits and a letter are a header value"));
+    headers.insert(
+        "grpc-timeout",
+        HeaderValue::from_bytes(timeout.as_bytes()).expect("digits and a letter are a header value"),
+    );
     if !call.acting_team.is_empty() {
         acting_team::limit(view, &principal, &call.path, &call.acting_team, request.extensions_mut())?;
     }

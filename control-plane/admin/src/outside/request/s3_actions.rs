@@ -196,7 +196,7 @@ fn copy_source(head: &mut Parts) -> Result<Option<S3Request>, OutsideError> {
     if source.key.is_empty() || source.key.contains("?versionId=") || source.subresource.is_some() {
         return Err(rejected("x-amz-copy-source must be BUCKET/KEY, with an optional versionId"));
     }
-    head.headers.insert(COPY_SOURCE, HeaderValue::try_from(source.target()).map_err(rejected)?);
+    head.headers.insert(COPY_SOURCE, HeaderValue::from_bytes(source.target().as_bytes()).map_err(rejected)?);
     Ok(Some(source))
 }
 

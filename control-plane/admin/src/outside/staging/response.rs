@@ -74,7 +74,7 @@ pub(super) fn elements(members: &[(&str, &str)]) -> String {
 }
 
 pub(super) fn with_header(mut response: Response<ByteStream>, name: &str, value: impl Display) -> Response<ByteStream> {
-    if let (Ok(name), Ok(value)) = (HeaderName::try_from(name), HeaderValue::try_from(value.to_string())) {
+    if let (Ok(name), Ok(value)) = (HeaderName::try_from(name), HeaderValue::from_bytes(value.to_string().as_bytes())) {
         response.headers_mut().insert(name, value);
     }
     response

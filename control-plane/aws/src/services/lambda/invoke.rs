@@ -82,7 +82,7 @@ fn to_response(status: StatusCode, reply: InvokeReply, log: Option<String>) -> R
         ("x-amz-function-error", (has_result && reply.failed).then(|| "Unhandled".to_owned())),
         ("x-amz-log-result", log),
     ] {
-        if let Some(value) = value.and_then(|value| HeaderValue::try_from(value).ok()) {
+        if let Some(value) = value.and_then(|value| HeaderValue::from_bytes(value.as_bytes()).ok()) {
             response.headers_mut().insert(name, value);
         }
     }

@@ -43,7 +43,7 @@ pub(super) fn headers(file: Option<&Path>, variables: &[String]) -> Result<Heade
     let mut headers = HeaderMap::new();
     let mut add = |location: String, pair: Option<(&str, &str)>, expected: &str| {
         let pair = pair.and_then(|(name, value)| {
-            name.trim().parse::<HeaderName>().ok().zip(value.trim().parse::<HeaderValue>().ok())
+            name.trim().parse::<HeaderName>().ok().zip(HeaderValue::from_bytes(value.trim().as_bytes()).ok())
         });
         let (name, value) = pair.ok_or_else(|| CliError::usage(format!("{location}: expected {expected}")))?;
         if RESERVED_HEADERS.iter().chain(&METHOD_OVERRIDES).any(|reserved| name == *reserved) {

@@ -172,8 +172,9 @@ impl Gateway {
         let request = Request::builder().method(sample.method.as_str()).uri(uri);
         let request = request.header(header::HOST, self.authority.as_str()).body(()).map_err(|_| "invalid request")?;
         let (mut head, ()) = request.into_parts();
-        let parse =
-            |(name, value): &(String, String)| name.parse::<HeaderName>().ok().zip(value.parse::<HeaderValue>().ok());
+        let parse = |(name, value): &(String, String)| {
+            name.parse::<HeaderName>().ok().zip(HeaderValue::from_bytes(value.as_bytes()).ok())
+        };
         let mut unsigned: HeaderMap = sample.headers.iter().filter_map(parse).collect();
         unsigned.insert(header::USER_AGENT, HeaderValue::from_static("sluice-compare"));
         unsigned.extend(headers.clone());

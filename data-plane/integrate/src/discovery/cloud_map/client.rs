@@ -115,7 +115,7 @@ impl Client {
         self.signer.sign(signing, &mut head, Payload::Held(&body)).await.map_err(|error| error.to_string())?;
         let head = String::from_utf8_lossy(&head);
         let headers = head.lines().skip(1).filter_map(|line| line.split_once(": "));
-        let request = headers.fold(Request::post(url), |request, (name, value)| request.header(name, value));
+        let request = headers.fold(Request::post(url), |request, (name, value)| request.header(name, value.as_bytes()));
         request.body(body).map_err(|error| error.to_string())
     }
 }

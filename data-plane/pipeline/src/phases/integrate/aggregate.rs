@@ -105,7 +105,7 @@ impl AggregateRequest<'_> {
         let body = self.exchange.upstreams().keep(self.results.to_object(|_| true)?.into()).map_err(response_fault)?;
         let mut headers = HeaderMap::from_iter([(header::CONTENT_TYPE, HeaderValue::from_static("application/json"))]);
         let failed = self.results.failed_names().collect::<Vec<_>>().join(", ");
-        if let Some(names) = HeaderValue::try_from(failed).ok().filter(|names| !names.is_empty()) {
+        if let Some(names) = HeaderValue::from_bytes(failed.as_bytes()).ok().filter(|names| !names.is_empty()) {
             headers.insert(FAILED_CALLS, names);
         }
         Ok(BackendResponse { status: StatusCode::OK, headers, body: Body::of(body) })

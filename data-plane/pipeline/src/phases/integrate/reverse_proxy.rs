@@ -94,7 +94,7 @@ pub(super) fn rewrite_location(reverse_proxy: Option<&ReverseProxy>, headers: &m
     let Some(location) = headers.get_mut(header::LOCATION) else { return };
     let text = std::str::from_utf8(location.as_bytes()).ok();
     let public = text.and_then(|text| urls.public_location(text, &integration.uri.origin));
-    if let Some(public) = public.and_then(|public| HeaderValue::try_from(public).ok()) {
+    if let Some(public) = public.and_then(|public| HeaderValue::from_bytes(public.as_bytes()).ok()) {
         *location = public;
     }
 }

@@ -8,7 +8,7 @@ const AWS: &str = "Root=1-5759e988-bd862e3fe1be46a994272793;Parent=53995c3f42cd8
 fn read(sent: &[(&HeaderName, &str)]) -> ClientTraceContext {
     let mut headers = HeaderMap::new();
     for (name, value) in sent {
-        headers.append(*name, HeaderValue::from_str(value).unwrap());
+        headers.append(*name, HeaderValue::from_bytes(value.as_bytes()).unwrap());
     }
     ClientTraceContext::read(&headers)
 }

@@ -82,7 +82,8 @@ impl Session {
             let values = parts.headers.get_all(name).iter().filter_map(detached);
             values.map(move |value| (HeaderName::from_static(name), value))
         });
-        let host = HeaderValue::from_str(host(&parts.uri, &parts.headers)).ok().map(|host| (header::HOST, host));
+        let host =
+            HeaderValue::from_bytes(host(&parts.uri, &parts.headers).as_bytes()).ok().map(|host| (header::HOST, host));
         let user_agent = details.user_agent.clone().map(|value| (header::USER_AGENT, value));
         Self {
             core: Rc::clone(core),
