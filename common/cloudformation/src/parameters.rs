@@ -97,7 +97,12 @@ fn all_match(pattern: &str, items: &[&str], dialect: Dialect) -> Result<bool, St
         let pattern = SelectionPattern::new(pattern, steps_max).map_err(|error| error.to_string())?;
         return Ok(items.iter().all(|item| pattern.is_match(item)));
     }
-    let regex = fancy_regex::RegexBuilder::new(&format!("^(?:{pattern})$")).backtrack_limit(steps_max).build();
+    let anchored = format!("^(?:{pattern})$");
+    // `fancy-regex` inlines these, so a short pattern could exhaust the memory.
+    if fancy_regex::Expr::parse_tree(&anchored).is_ok_and(|tree| tree.contains_subroutines) {
+        return Err("subroutine calls are not supported".to_owned());
+    }
+    let regex = fancy_regex::RegexBuilder::new(&anchored).backtrack_limit(steps_max).build();
     let regex = regex.map_err(|error| error.to_string())?;
     Ok(items.iter().all(|item| regex.is_match(item).unwrap_or(false)))
 }

@@ -49,13 +49,7 @@ impl SelectionPattern {
     fn build(pattern: &str, steps_max: usize) -> Result<Self, PatternError> {
         let built = RegexBuilder::new(&format!(r"\A(?:{pattern})\z")).backtrack_limit(steps_max).build();
         built.map(Self).map_err(|error| match error {
-            Error::CompileError(CompileError::LookBehindNotConst) => {
-                PatternError::new("each alternative of a look-behind must have a fixed length")
-            }
-            Error::CompileError(CompileError::InnerError(inner)) if inner.size_limit().is_some() => {
-                PatternError::new("the pattern is too large; reduce its repetition counts")
-            }
-            Error::CompileError(CompileError::InnerError(_)) => PatternError::new("unknown character property"),
+            Error::CompileError(error) => PatternError::from_compile_error(*error),
             // The position refers to the translation, so it would mislead.
             Error::ParseError(_, reason) => PatternError::new(reason.to_string()),
             other => PatternError::new(other.to_string()),
@@ -66,6 +60,19 @@ impl SelectionPattern {
 impl PatternError {
     fn new(reason: impl Into<String>) -> Self {
         Self(reason.into())
+    }
+
+    fn from_compile_error(error: CompileError) -> Self {
+        match error {
+            CompileError::LookBehindNotConst | CompileError::VariableLookBehindRequiresFeature => {
+                Self::new("each alternative of a look-behind must have a fixed length")
+            }
+            CompileError::InnerError(inner) if inner.size_limit().is_some() => {
+                Self::new("the pattern is too large; reduce its repetition counts")
+            }
+            CompileError::InnerError(_) => Self::new("unknown character property"),
+            other => Self::new(Error::from(other).to_string()),
+        }
     }
 }
 

@@ -36,6 +36,7 @@ mod contents;
 mod decimal;
 mod entries;
 mod exchange;
+mod java_regex;
 pub mod json;
 pub mod json_path;
 mod math;

@@ -3,7 +3,7 @@
 use std::borrow::Cow;
 
 use base64::{Engine as _, engine::general_purpose::STANDARD};
-use serde_saphyr::granit_parser::{self as parser, Marker, Parser, ScalarStyle, Tag};
+use granit_parser::{self as parser, Marker, Parser, ScalarStyle, Tag};
 
 use super::{
     Rules, SyntaxError,

@@ -263,5 +263,5 @@ fn matches(left: &Side<'_>, right: &Side<'_>) -> bool {
         _ => return false,
     };
     // Exceeding the backtracking limit counts as no match.
-    pattern.is_match(&text).unwrap_or(false)
+    pattern.is_match(text.as_ref()).unwrap_or(false)
 }

@@ -3,13 +3,13 @@
 //! Most patterns are literals, as in `replaceAll("\\'", "'")`, and use substring search. Others are translated for `fancy-regex`, with a
 //! backtracking limit. An untranslatable pattern throws, as an invalid one does in Java.
 
-use fancy_regex::{Captures, Regex, RegexBuilder};
+use fancy_regex::{Captures, Regex};
 
 use super::CompiledArgument;
-use crate::render::{Flow, Renderer, throw};
-
-/// Maximum backtracking steps in one regular expression search.
-const BACKTRACKS_MAX: usize = 100_000;
+use crate::{
+    java_regex,
+    render::{Flow, Renderer, throw},
+};
 
 /// A compiled pattern.
 #[derive(Debug, Clone)]
@@ -24,8 +24,8 @@ impl Pattern {
         if let Some(plain) = plain(text) {
             return Ok(Self::Plain(plain.into()));
         }
-        let regex = RegexBuilder::new(&translated(text)).backtrack_limit(BACKTRACKS_MAX).build();
-        regex.map(|regex| Self::Regex(Box::new(regex))).map_err(|error| error.to_string())
+        let regex = java_regex::compile(&translated(text))?;
+        Ok(Self::Regex(Box::new(regex)))
     }
 
     /// Compiles a pattern that has to match a whole text.
@@ -78,7 +78,7 @@ impl Pattern {
             }
             Self::Regex(regex) => {
                 for captures in regex.captures_iter(text).take(count) {
-                    let captures: Captures<'_> = captures.or_else(|error| throw(error.to_string()))?;
+                    let captures: Captures<'_, str> = captures.or_else(|error| throw(error.to_string()))?;
                     let Some(whole) = captures.get(0) else { continue };
                     out.push_str(&text[copied..whole.start()]);
                     let group = |group| {

@@ -1,15 +1,10 @@
 //! Parses JSONPath filter expressions, `[?( )]`.
 
-use fancy_regex::RegexBuilder;
-
 use super::{JsonPathError, NESTED_MAX, Parser, PathContext, STEPS_MAX, is_operator};
 use crate::{
-    Value, json,
+    Value, java_regex, json,
     json_path::filter::{Filter, Operand, Relation},
 };
-
-/// Maximum backtracking steps in one regular expression search.
-const BACKTRACKS_MAX: usize = 100_000;
 
 impl Parser<'_> {
     /// Parses a filter expression. `&&` binds more tightly than `||`.
@@ -102,7 +97,7 @@ impl Parser<'_> {
         let Some((end, _)) = end else { return self.expected("a closing `/`") };
         let flags = if rest[end + 1..].starts_with('i') { "(?i)" } else { "" };
         let anchored = format!(r"{flags}\A(?:{})\z", &rest[1..end]);
-        match RegexBuilder::new(&anchored).backtrack_limit(BACKTRACKS_MAX).build() {
+        match java_regex::compile(&anchored) {
             Ok(regex) => {
                 self.at += end + 1 + usize::from(!flags.is_empty());
                 Ok(Operand::Pattern(Box::new(regex)))
