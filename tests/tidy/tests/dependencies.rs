@@ -28,7 +28,8 @@ fn deny() -> Table {
 #[test]
 fn every_declared_dependency_is_used() {
     let mut bad = Vec::new();
-    for directory in members() {
+    // That package has no code, and a test of its own.
+    for directory in members().into_iter().filter(|directory| !directory.ends_with("tests/features")) {
         let manifest = manifest::read(&directory);
         let elsewhere = manifest::named_elsewhere(&manifest);
         for (section, roots) in manifest::SECTIONS {
