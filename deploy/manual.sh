@@ -1,8 +1,9 @@
 #!/usr/bin/env bash
 # Writes the manual as a static site, with its sidebar and search.
-#   deploy/manual.sh DIRECTORY
+#   deploy/manual.sh [--console] DIRECTORY
 # Open DIRECTORY/index.html, or serve the directory under any URL prefix. Needs Node.js 18 or later and npm, but not Rust.
 # The directory may exist. The script deletes nothing in it, and replaces only files that an earlier run wrote.
+# --console writes the copy that the web console serves.
 set -euo pipefail
 
 usage_error() {
@@ -15,9 +16,14 @@ fail() {
     exit 1
 }
 
+console_url=()
+if [ "${1:-}" = --console ]; then
+    console_url=(../)
+    shift
+fi
 for argument in "$@"; do
     case "$argument" in
-        -h | --help) sed -n '2,5p' "$0" | cut -c3- && exit 0 ;;
+        -h | --help) sed -n '2,6p' "$0" | cut -c3- && exit 0 ;;
         -*) usage_error "unknown option $argument" ;;
     esac
 done
@@ -41,4 +47,4 @@ if [ ! node_modules/.package-lock.json -nt package-lock.json ]; then
     echo "Installing npm packages in $PWD"
     npm ci --loglevel=error --include=dev --prefer-offline --no-audit --no-fund --ignore-scripts
 fi
-exec node manual/export.mjs "$directory"
+exec node manual/export.mjs "$directory" "${console_url[@]}"

@@ -42,6 +42,9 @@ check_program() {
         fail "$file has a placeholder page (\"${found##*>}\"); install Node.js, unset SLUICE_SKIP_WEB_BUILD," \
             "run \`cargo clean -p sluice-console -p sluice-portal\` with the options of the build, and build again"
     fi
+    if [ "$PACKAGE_DEVELOPMENT" = no ] && LC_ALL=C grep -aqF 'This development build does not embed the manual' "$file"; then
+        fail "$file reads the manual from a directory of this machine; build it with --release, or without CONSOLE_MANUAL_DIR"
+    fi
     if [ "$PACKAGE_DEVELOPMENT" = no ] && found=$(readelf --dynamic "$file" | grep -E 'RPATH|RUNPATH'); then
         fail "$file searches for libraries in ${found##* }, a directory of this machine; build it without RUSTFLAGS"
     fi

@@ -9,11 +9,13 @@
 sluice_root=$(cd "$(dirname "${BASH_SOURCE[0]}")/.." && pwd)
 export SLUICE_CACHE="${SLUICE_CACHE:-$HOME/.cache/sluice}"
 export CARGO_TARGET_DIR="${CARGO_TARGET_DIR:-$SLUICE_CACHE/target}"
+# An unoptimized console reads the manual from here, so that a changed page rebuilds no Rust.
+export CONSOLE_MANUAL_DIR="$CARGO_TARGET_DIR/manual"
 mkdir -p "$SLUICE_CACHE" "$CARGO_TARGET_DIR"
 
 # Cargo compares only modification times, so it would reuse the crates that another checkout compiled into this directory.
 if [ "$(cat "$CARGO_TARGET_DIR/checkout" 2>/dev/null)" != "$sluice_root" ]; then
-    rm -rf "$CARGO_TARGET_DIR"/*/.fingerprint/sluice-*
+    rm -rf "$CARGO_TARGET_DIR"/*/.fingerprint/sluice-* "$CONSOLE_MANUAL_DIR"
     echo "$sluice_root" >"$CARGO_TARGET_DIR/checkout"
 fi
 
@@ -143,8 +145,33 @@ sluice_rocksdb() {
     [[ "${RUSTFLAGS:-}" == *"$rpath"* ]] || export RUSTFLAGS="${RUSTFLAGS:+$RUSTFLAGS }$rpath"
 }
 
+# Makes this shell's builds incremental, and compiles Sluice's crates with clippy as .ci/run does. Cargo stores such builds
+# separately, so without this, whoever also runs .ci/run compiles every crate twice.
+sluice_contribute() {
+    export RUSTC_WORKSPACE_WRAPPER=clippy-driver CLIPPY_ARGS=-Dwarnings CARGO_INCREMENTAL="${CARGO_INCREMENTAL:-1}"
+}
+
+# Writes the manual for the unoptimized console, unless it is newer than its sources.
+sluice_write_manual() (
+    local web=control-plane/console/web next="$CONSOLE_MANUAL_DIR.next" sources
+    cd "$sluice_root" || exit 1
+    mapfile -t sources <"$web/manual/sources.txt"
+    sources+=("$web"/{src,manual,manual.mjs,package-lock.json} common/web/design)
+    if [ -f "$CONSOLE_MANUAL_DIR/.started" ]; then
+        [ -n "$(find "${sources[@]}" -newer "$CONSOLE_MANUAL_DIR/.started" -print -quit)" ] || exit 0
+    fi
+    # A new directory, so that a deleted page disappears.
+    rm -rf "$next" && mkdir -p "$next" && touch "$next/.started" && deploy/manual.sh --console "$next" >/dev/null || exit 1
+    rm -rf "$CONSOLE_MANUAL_DIR" && mv "$next" "$CONSOLE_MANUAL_DIR"
+)
+
 # Builds the three programs without optimization in $CARGO_TARGET_DIR/debug, and the targets that the arguments select.
 # Selecting one small test enables the dependency features that tests need, so the demo and the tests share every library.
 sluice_build() {
-    cargo build --locked --workspace --bin sluice --bin sluice-control --bin sluice-data --test tidy "$@"
+    cargo build --locked --workspace --bin sluice --bin sluice-control --bin sluice-data --test tidy "$@" || return
+    # Like the front ends, the manual is left out on a machine that cannot build it.
+    if [ "${SLUICE_SKIP_WEB_BUILD:-}" != 1 ] && ! sluice_write_manual; then
+        rm -rf "$CONSOLE_MANUAL_DIR"
+        echo "warning: the console's manual is left out" >&2
+    fi
 }

@@ -65,6 +65,7 @@ expect_service() {
         script=$(fetch "$console" | grep -oP '<script type="module" src="\K[^"]+') || fail "$console is not the web console"
         [[ "$(fetch "$console$script" --output /dev/null --write-out '%{content_type}')" == text/javascript* ]] ||
             fail "$console$script is not JavaScript"
+        [[ "$(fetch "${console}manual/jwt.html")" == *"<h1"* ]] || fail "$console has no manual"
         stop_servers || fail "a server did not exit cleanly"
         echo "sluice dev${mode:+ $mode} serves an API and the web console"
     done
@@ -199,7 +200,7 @@ check_cargo_install() {
     [ -n "${ROCKSDB_LIB_DIR:-}" ] || sluice_rocksdb
     cp "$root/deploy/pets.yaml" "$work"
     cd "$work"
-    cargo install --locked --git "file://$repository" --rev "$(git -C "$repository" rev-parse HEAD)" --root "$work/prefix" "$@" \
+    env -u CONSOLE_MANUAL_DIR cargo install --locked --git "file://$repository" --rev "$(git -C "$repository" rev-parse HEAD)" --root "$work/prefix" "$@" \
         sluice-cli sluice-control sluice-data
     expect_files "$work"/prefix/bin/sluice{,-control,-data}
     expect_service pets.yaml env -i "PATH=$work/prefix/bin" "HOME=$work"

@@ -11,6 +11,8 @@ use std::{
     process::{self, Command, Stdio},
 };
 
+use crate::content_type;
+
 /// The oldest supported major version, which is Debian 12's.
 const NODE_VERSION_MIN: u32 = 18;
 /// Entries of a `web` directory that are not inputs of the build.
@@ -175,19 +177,6 @@ fn write_table(out: &Path, files: &[PathBuf], built: bool) -> io::Result<()> {
         );
     }
     fs::write(out.join("assets.rs"), table + "] }\n")
-}
-
-fn content_type(path: &str) -> &'static str {
-    match path.rsplit('.').next() {
-        Some("html") => "text/html; charset=utf-8",
-        Some("js") => "text/javascript; charset=utf-8",
-        Some("css") => "text/css; charset=utf-8",
-        Some("txt") => "text/plain; charset=utf-8",
-        Some("json") => "application/json",
-        Some("svg") => "image/svg+xml",
-        Some("png") => "image/png",
-        _ => "application/octet-stream",
-    }
 }
 
 /// Lists the files at or below `base/path`, relative to `base` and sorted.

@@ -11,6 +11,8 @@
 //! The console has no privileges of its own: every call passes through the admin entry point with the user's credential.
 //! All URLs that it generates are relative, so a proxy may serve it under any path prefix.
 
+#[cfg(manual_directory)]
+mod manual_directory;
 mod oidc;
 mod pages;
 mod session;
@@ -98,6 +100,10 @@ impl Console {
         let Some(path) = head.uri.path().strip_prefix(PATH).map(str::to_owned) else {
             return Ok(pages::redirect("console/"));
         };
+        #[cfg(manual_directory)]
+        if is_read && let Some(name) = path.strip_prefix("manual/") {
+            return manual_directory::file(name).await;
+        }
         match (path.as_str(), &self.single_sign_on) {
             ("session", _) if is_read => {
                 let methods = json!({"required": !self.is_trusted(connection), "oidc": self.single_sign_on.is_some()});

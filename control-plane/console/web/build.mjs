@@ -2,11 +2,12 @@
 //   node build.mjs [OUTPUT_DIR]    default: dist
 //   node build.mjs --generate      only generates the client, for the type checker
 import { execFileSync } from "node:child_process";
-import { mkdirSync, readFileSync, writeFileSync } from "node:fs";
+import { existsSync, mkdirSync, readFileSync, writeFileSync } from "node:fs";
 import path from "node:path";
 import { build } from "esbuild";
 import { licences } from "./licences.mjs";
 import { buildManual } from "./manual.mjs";
+import { INDEX, ROOT } from "./manual/sources.mjs";
 
 function generate() {
   const plugin = { local: ["node", "node_modules/@bufbuild/protoc-gen-es/bin/protoc-gen-es"], out: "gen", opt: "target=ts" };
@@ -48,10 +49,15 @@ async function bundle(output) {
   ];
   writeFileSync(path.join(output, "index.html"), readFileSync("index.html", "utf8").replace("</head>", `${head.join("\n")}\n</head>`));
 
-  const manual = await buildManual({ consoleUrl: "../" });
-  mkdirSync(path.join(output, "manual"), { recursive: true });
-  for (const [name, content] of manual.files) writeFileSync(path.join(output, "manual", name), content);
-  writeFileSync(path.join(output, "licenses.txt"), licences(metafile, manual.metafile));
+  const metafiles = [metafile];
+  // The build script of a development build leaves out the manual's sources.
+  if (existsSync(path.join(ROOT, INDEX))) {
+    const manual = await buildManual({ consoleUrl: "../" });
+    mkdirSync(path.join(output, "manual"), { recursive: true });
+    for (const [name, content] of manual.files) writeFileSync(path.join(output, "manual", name), content);
+    metafiles.push(manual.metafile);
+  }
+  writeFileSync(path.join(output, "licenses.txt"), licences(...metafiles));
 }
 
 const [argument = "dist"] = process.argv.slice(2);

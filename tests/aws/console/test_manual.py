@@ -72,6 +72,13 @@ def test_the_address_without_a_final_slash_leads_to_the_manual(cluster):
     assert request(cluster.ready["console"][0] + "manual").headers["Location"] == "manual/"
 
 
+def test_the_console_serves_no_file_outside_the_manual(cluster):
+    manual = cluster.ready["console"][0] + "manual/"
+    assert request(manual).headers["Content-Type"] == "text/html; charset=utf-8"
+    for name in ("../checkout", "/etc/passwd", ".sluice-manual", "missing.html"):
+        assert request(manual + name).status == 404, name
+
+
 def test_the_console_names_the_benchmarks_file_and_only_the_static_site_has_its_figures(cluster, site):
     response = request(cluster.ready["console"][0] + "manual/benchmarks.html")
     assert response.status == 200

@@ -36,6 +36,7 @@ def require(*programs):
         ("sluice 0.0.1", [], f'is "sluice 0.0.1", but Cargo.toml has version {VERSION}'),
         ("<h1>The web console is not included</h1>", [], "has a placeholder page"),
         ("<h1>The developer portal is not included</h1>", [], "has a placeholder page"),
+        ("This development build does not embed the manual", [], "reads the manual from a directory of this machine"),
         ("", ["-L.", "-Wl,--no-as-needed", "-lrocksdb"], "links the shared RocksDB"),
         ("", ["-Wl,-rpath,/build/lib"], "searches for libraries in [/build/lib]"),
         (f"sluice {VERSION}", [], "sluice-control does not exist"),

@@ -1,5 +1,5 @@
 // Writes the manual as a static site. deploy/manual.sh calls it.
-//   node manual/export.mjs DIRECTORY
+//   node manual/export.mjs DIRECTORY [CONSOLE_URL]
 // It deletes nothing, and replaces only the files that an earlier run recorded in the directory's manifest.
 import { existsSync, lstatSync, mkdirSync, readFileSync, writeFileSync } from "node:fs";
 import path from "node:path";
@@ -7,8 +7,8 @@ import { buildManual } from "../manual.mjs";
 
 const MANIFEST = ".sluice-manual";
 
-async function exportManual(directory) {
-  const { files } = await buildManual();
+async function exportManual(directory, consoleUrl) {
+  const { files } = await buildManual({ consoleUrl });
   const manifest = path.join(directory, MANIFEST);
   const owned = new Set(existsSync(manifest) ? readFileSync(manifest, "utf8").split("\n") : []);
   const conflicts = [...files.keys()].filter((name) => {
@@ -25,7 +25,7 @@ async function exportManual(directory) {
   console.log(`Wrote ${files.size} files. Open ${path.join(directory, "index.html")}`);
 }
 
-await exportManual(process.argv[2]).catch((error) => {
+await exportManual(process.argv[2], process.argv[3]).catch((error) => {
   console.error(`error: ${error.message}`);
   process.exitCode = 1;
 });
