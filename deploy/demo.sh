@@ -1,28 +1,32 @@
 #!/usr/bin/env bash
 # Builds Sluice, starts a cluster of 3 control nodes and 2 data nodes on this machine, and shows what it does.
-#   deploy/demo.sh [--once] [--release] [--data-dir DIR]
+#   deploy/demo.sh [--once] [--release | --installed] [--data-dir DIR]
 #     --once          run the tour, stop the cluster, exit 0 (1 when a step did not do what it should)
 #     --release       build optimized programs, which takes much longer (default: the unoptimized build that the tests use)
+#     --installed     build nothing, and run the sluice, sluice-control and sluice-data in PATH
 #     --data-dir DIR  keep the cluster's data there (default: a temporary folder, removed at the end)
-# Needs Debian or Ubuntu with Rust; installs libclang, g++, make, curl and Node.js when they are missing.
+# A build needs Debian or Ubuntu with Rust, and installs libclang, g++, make, curl and Node.js when they are missing.
 set -euo pipefail
 cd "$(dirname "$0")/.."
 
 once=no
 profile=debug
+installed=no
 data_dir=""
 while [ $# -gt 0 ]; do
     case "$1" in
         --once) once=yes ;;
         --release) profile=release ;;
+        --installed) installed=yes ;;
         --data-dir) [ -n "${2:-}" ] || { echo "--data-dir needs a directory" >&2; exit 2; }; data_dir=$2; shift ;;
-        -h | --help) sed -n '2,7p' "$0" | cut -c3-; exit 0 ;;
+        -h | --help) sed -n '2,8p' "$0" | cut -c3-; exit 0 ;;
         *) echo "unknown argument $1; see deploy/demo.sh --help" >&2; exit 2 ;;
     esac
     shift
 done
 
-. deploy/toolchain.sh
+[ "$installed $profile" != "yes release" ] || { echo "--installed builds nothing, so it cannot be combined with --release" >&2; exit 2; }
+
 work=$(mktemp -d)
 cluster=""
 backend=""
@@ -39,9 +43,19 @@ trap 'exit 130' INT TERM
 
 # -- what this machine must have ------------------------------------------------------------------------------------
 
+check_ports() {
+    local port
+    for port in 7100 7101 7110 7111 7120 7121 7180 7181 7182 7280 7281 7290 7291 8080 8081 9000; do
+        if (exec 3<>"/dev/tcp/127.0.0.1/$port") 2>/dev/null; then
+            echo "port $port is taken; stop what listens there and start again" >&2
+            exit 1
+        fi
+    done
+}
+
 check_machine() {
     command -v cargo >/dev/null 2>&1 || { echo "cargo is not in PATH: install Rust 1.90 or newer (https://rustup.rs)" >&2; exit 1; }
-    local rust free_kb memory_kb port
+    local rust free_kb memory_kb
     rust=$(rustc --version | cut -d' ' -f2)
     printf '%s\n1.90.0\n' "$rust" | sort -V | head -n 1 | grep -qx 1.90.0 || { echo "Rust $rust is too old: 1.90 or newer is needed" >&2; exit 1; }
     mkdir -p "$SLUICE_CACHE"
@@ -49,12 +63,6 @@ check_machine() {
     [ "$free_kb" -gt 8000000 ] || { echo "8 GB of disk are needed under $SLUICE_CACHE, $((free_kb / 1000000)) GB are free" >&2; exit 1; }
     memory_kb=$(awk '/^MemAvailable/ {print $2}' /proc/meminfo)
     [ "$memory_kb" -gt 2000000 ] || { echo "2 GB of memory are needed, $((memory_kb / 1000)) MB are available" >&2; exit 1; }
-    for port in 7100 7101 7110 7111 7120 7121 7180 7181 7182 7280 7281 7290 7291 8080 8081 9000; do
-        if (exec 3<>"/dev/tcp/127.0.0.1/$port") 2>/dev/null; then
-            echo "port $port is taken; stop what listens there and start again" >&2
-            exit 1
-        fi
-    done
     echo "Rust $rust, $((free_kb / 1000000)) GB of disk, $((memory_kb / 1000)) MB of memory, ports are free."
     if [ -x "$bin/sluice" ]; then
         echo "Sluice was built here before: the cluster starts in a few seconds, or when what has changed is built."
@@ -232,17 +240,32 @@ tour() {
 
 # -- build, start, tour ---------------------------------------------------------------------------------------------
 
-bin="$CARGO_TARGET_DIR/$profile"
-check_machine
-sluice_install_packages || exit 1
-if [ "$profile" = release ]; then
-    # With the archive, the demo and deploy/package.sh share one build.
-    if [ -f "$SLUICE_CACHE/rocksdb-$(sluice_rocksdb_version)/librocksdb.a" ]; then sluice_rocksdb_archive; else sluice_rocksdb; fi
-    cargo build --locked --release --bins -p sluice-cli -p sluice-control -p sluice-data
-else
-    sluice_rocksdb
-    sluice_build
-fi
+build_programs() {
+    . deploy/toolchain.sh
+    bin="$CARGO_TARGET_DIR/$profile"
+    check_machine
+    sluice_install_packages || exit 1
+    if [ "$profile" = release ]; then
+        # With the archive, the demo and deploy/package.sh share one build.
+        if [ -f "$SLUICE_CACHE/rocksdb-$(sluice_rocksdb_version)/librocksdb.a" ]; then sluice_rocksdb_archive; else sluice_rocksdb; fi
+        cargo build --locked --release --bins -p sluice-cli -p sluice-control -p sluice-data
+    else
+        sluice_rocksdb
+        sluice_build
+    fi
+}
+
+find_programs() {
+    local name
+    for name in sluice sluice-control sluice-data curl; do
+        command -v "$name" >/dev/null 2>&1 || { echo "$name is not in PATH; install it, or run the demo without --installed" >&2; exit 1; }
+    done
+    bin=$(dirname "$(command -v sluice)")
+    sluice --version
+}
+
+check_ports
+if [ "$installed" = yes ]; then find_programs; else build_programs; fi
 echo "The programs are in $bin."
 
 export PATH="$bin:$PATH" SLUICE_CONTROL="http://127.0.0.1:7100,http://127.0.0.1:7110,http://127.0.0.1:7120"
