@@ -20,7 +20,7 @@ select_files() {
     [ ${#files[@]} -gt 0 ]
 }
 
-if select_files '*.sh' .ci/release; then
+if select_files '*.sh' .ci/release .ci/run; then
     command -v shellcheck >/dev/null 2>&1 || sluice_install_packages shellcheck
     shellcheck "${files[@]}"
 fi

@@ -1,6 +1,6 @@
 """Summarizes a run of tests/run.sh: report.py RESULTS TIER.
 
-RESULTS holds the steps' times, the runners' JUnit files and logs, and the Rust tests that skipped themselves.
+RESULTS holds the steps' times, the runners' JUnit files and logs, the Rust tests that skipped themselves, and what the selection left out.
 Exits with status 1 if a test failed, or if one was skipped although TIER is `all`.
 """
 
@@ -65,6 +65,14 @@ def print_times(results: Path) -> None:
         print(f"{wall:>7} s {cpu:>7} s  {name}")
 
 
+def print_left_out(results: Path) -> None:
+    path = results / "left-out"
+    if path.exists():
+        rust_tests, client_files = path.read_text().split()
+        print(f"This selection left out {rust_tests} Rust tests of the quick tier, and {client_files} files of client tests.")
+        print("`tests/run.sh --rest` runs those, `--full` the whole quick tier, and `--all` the slow tier too.")
+
+
 def main(results: Path, tier: str) -> bool:
     rust, clients = read_cases(results, "rust"), read_cases(results, "clients")
     print_slowest("Rust tests", rust)
@@ -89,6 +97,7 @@ def main(results: Path, tier: str) -> bool:
     is_incomplete = tier == "all" and bool(missing)
     if is_incomplete:
         print("tests/run.sh --all fails if a test is skipped")
+    print_left_out(results)
     print(f"Skipped: {len(missing)} for lack of a tool or privilege, {left_out} in the slow tier or not selected.")
     print(f"{passed} passed, {len(failed)} failed, {len(missing) + left_out} skipped")
     return not failed and not is_incomplete

@@ -1,8 +1,11 @@
 #!/usr/bin/env bash
 # Runs the tests, or one part of the checks. Each part installs its own tools in SLUICE_CACHE (default ~/.cache/sluice).
-#   tests/run.sh                                the Rust tests, then the tests with real clients
-#   tests/run.sh [--all] rust [ARGUMENT...]     the Rust tests; arguments, such as a part of a name, go to cargo-nextest
-#   tests/run.sh [--all] clients [ARGUMENT...]  the tests in tests/aws; arguments, such as file names, go to pytest
+#   tests/run.sh                                the selection in tests/selection, which covers every subject
+#   tests/run.sh --rest                         the rest of the quick tier
+#   tests/run.sh --full                         the whole quick tier: the Rust tests, then the tests with real clients
+#   tests/run.sh crate NAME [ARGUMENT...]       builds and runs only one crate's tests; arguments go to cargo-nextest
+#   tests/run.sh [--all] rust [ARGUMENT...]     the quick tier's Rust tests; arguments, such as a part of a name, go to cargo-nextest
+#   tests/run.sh [--all] clients [ARGUMENT...]  its tests in tests/aws; arguments, such as file names, go to pytest
 #   tests/run.sh lint                           the formatter, the linters and the type checkers
 #   tests/run.sh semver                         compares the exported Rust interfaces with the last release
 #   tests/run.sh endurance                      fuzzing and the cluster simulation at full length
@@ -12,7 +15,7 @@
 set -euo pipefail
 cd "$(dirname "$0")/.."
 
-usage() { sed -n '2,11s/^# //p' tests/run.sh; }
+usage() { sed -n '2,14s/^# //p' tests/run.sh; }
 usage_error() {
     echo "error: $1" >&2
     usage >&2
@@ -38,7 +41,9 @@ if [ "${1:-}" = --all ]; then
     [[ $# -eq 0 || "$is_fresh ${#requested_steps[@]}" == "no 0" ]] || usage_error "--fresh and --step cannot be combined with: $*"
 fi
 case "$tier ${1:-} $#" in
-    *"  0" | *" rust "* | *" clients "* | "quick lint 1" | "quick semver 1" | "quick endurance 1") ;;
+    "quick crate 1") usage_error "crate needs the name of a crate" ;;
+    *"  0" | *" rust "* | *" clients "* | "quick crate "* | "quick --rest 1" | "quick --full 1") ;;
+    "quick lint 1" | "quick semver 1" | "quick endurance 1") ;;
     *" -h 1" | *" --help 1") usage && exit ;;
     *) usage_error "unexpected arguments: $*" ;;
 esac
@@ -58,6 +63,8 @@ trap 'echo "tests/run.sh was interrupted" >&2; exit 130' INT
 rust_workers=$(($(nproc) * 2))
 # Fewer, because each worker's shared clusters use CPU time even while they are idle.
 client_workers=$((($(nproc) * 3 + 1) / 2))
+# The packages and targets that nextest builds.
+rust_targets=(--workspace --tests)
 # The steps that failed.
 failures=()
 
@@ -133,7 +140,7 @@ nextest() {
     { cat tests/nextest.toml && printf '[profile.default.junit]\npath = "%s.xml"\n' "$run"; } >"$run.toml"
     # The summary counts a test that returns early as passed, so the totals of tests/report.py replace it.
     NEXTEST_TEST_THREADS=${NEXTEST_TEST_THREADS:-$rust_workers} cargo nextest run --color never --config-file "$run.toml" \
-        --locked --workspace --tests "${tier_flags[@]}" "$@" 2>&1 | tee "$run.log" | ${follower:-cat} |
+        --locked "${rust_targets[@]}" "${tier_flags[@]}" "$@" 2>&1 | tee "$run.log" | ${follower:-cat} |
         grep --line-buffered -vP '^ +(Summary \[|PASS \[.*?\] \( *\d*(?<!00|25|50|75)/)' || record_failure $? 4
 }
 
@@ -166,6 +173,45 @@ pytest() {
 random_runs() {
     echo "fuzzing each target for $1 s; simulating seeds $3 to $(($3 + $2 - 1))"
     tier=all FUZZ_SECONDS=$1 SLUICE_SIM_SEEDS=$2 SLUICE_SIM_FROM=$3 nextest --filterset "$random_tests"
+}
+
+# Prints the lines of a file in tests/selection, without comments.
+selection() {
+    sed -E 's/ *#.*//; /^$/d' "tests/selection/$1.txt"
+}
+
+# Runs the selection, and records what it leaves out.
+run_selection() {
+    local files rust_tests client_files
+    mapfile -t files < <(selection clients)
+    step "Rust tests" nextest --filterset "$(selection rust)"
+    step "client tests" pytest "${files[@]}"
+    rust_tests=$(cargo nextest list --locked --cargo-quiet "${rust_targets[@]}" --message-format oneline --filterset "not ($(selection rust))" | wc -l)
+    client_files=$(find tests/aws -name 'test_*.py' | wc -l)
+    echo "$rust_tests $((client_files - ${#files[@]}))" >"$results/left-out"
+}
+
+# Runs the quick tier without the selection.
+run_rest() {
+    local files
+    mapfile -t files < <(selection clients)
+    step "Rust tests" nextest --filterset "not ($(selection rust))"
+    step "client tests" pytest "${files[@]/#/--ignore=}"
+}
+
+# Builds and runs the tests of the crate $1, which is a package's name with or without `sluice-`. The other arguments go to nextest.
+run_crate() {
+    local package="sluice-${1#sluice-}"
+    shift
+    grep -qxF "name = \"$package\"" Cargo.lock || usage_error "there is no crate \`$package\`; see the names in */*/Cargo.toml"
+    if [ "$package" = sluice-e2e ]; then
+        prepare sluice_rust_tools --
+    else
+        step "tools" install_tools sluice_nextest
+    fi
+    # With sluice-features, dependencies have the same features as in every other build. Only this crate is built incrementally.
+    rust_targets=(--package "$package" --package sluice-features --tests --config "profile.dev.package.$package.incremental=true")
+    step "Rust tests" nextest "$@"
 }
 
 check_interfaces() {
@@ -213,7 +259,16 @@ case "$part $tier" in
         prepare sluice_client_tools --
         step "client tests" pytest "$@"
         ;;
+    "crate "*) run_crate "$@" ;;
     "tests quick")
+        prepare sluice_selection_tools -- --tests
+        run_selection
+        ;;
+    "--rest "*)
+        prepare sluice_quick_tools -- --tests
+        run_rest
+        ;;
+    "--full "*)
         prepare sluice_quick_tools -- --tests
         step "Rust tests" nextest
         step "client tests" pytest

@@ -172,11 +172,25 @@ sluice_autobahn() {
     echo "$prefix"
 }
 
+sluice_boto3() {
+    sluice_pip_for_functions boto3==1.45.8 botocore==1.45.8 || true
+}
+
+sluice_pytest() {
+    sluice_pip pytest==9.2.0 pytest-xdist==3.9.0 pytest-timeout==2.4.0
+}
+
+# Clients of WebSocket APIs and of JWT authorizers.
+sluice_protocol_clients() {
+    sluice_pip websockets==17.4 || true
+    sluice_pip joserfc==1.8.0 cryptography==51.0.1 || true
+}
+
 # Tools of both test suites. A test whose tool could not be installed is counted as skipped.
 sluice_shared_tools() {
     sluice_python
     sluice_helm || true
-    sluice_pip_for_functions boto3==1.45.8 botocore==1.45.8 || true
+    sluice_boto3
     sluice_pip_for_functions awslambdaric==4.2.3 mangum==0.22.0 aws-lambda-powertools==3.42.1 pydantic==2.14.4 || true
     sluice_pip_for_functions fastapi==0.168.4 uvicorn==0.58.0 flask==3.1.3 pydantic==2.14.4 || true
     sluice_npm @aws-lambda-powertools/parser@2.35.0 @aws-lambda-powertools/event-handler@2.35.0 zod@4.6.7 typescript@5.9.3 || true
@@ -196,6 +210,16 @@ sluice_resource_schemas() {
     export CLOUDFORMATION_SCHEMAS
 }
 
+# Tools of the tests in tests/selection.
+sluice_selection_tools() {
+    sluice_nextest
+    sluice_python
+    sluice_boto3
+    sluice_pytest
+    sluice_protocol_clients
+    sluice_moto
+}
+
 # Tools of the Rust tests.
 sluice_rust_tools() {
     sluice_nextest
@@ -208,15 +232,14 @@ sluice_rust_tools() {
 # Tools of the tests in tests/aws.
 sluice_client_tools() {
     sluice_shared_tools
-    sluice_pip pytest==9.2.0 pytest-xdist==3.9.0 pytest-timeout==2.4.0
+    sluice_pytest
     sluice_aws_cli || true
     sluice_sam_cli || true
     if ZAPPA_CLI=$(sluice_python_launcher zappa==0.63.0 zappa.cli zappa-cli); then export ZAPPA_CLI; fi
     # In a subshell, so that no other test finds this old SDK in NODE_PATH.
     if OLD_NODE_CLIENTS=$(sluice_npm osls@3.78.0 esbuild@0.28.2 >&2 && echo "$npm_programs"); then export OLD_NODE_CLIENTS; fi
-    sluice_pip websockets==17.4 || true
     command -v pebble >/dev/null 2>&1 || sluice_install_packages pebble || true
-    sluice_pip joserfc==1.8.0 cryptography==51.0.1 || true
+    sluice_protocol_clients
     sluice_pip grpcio==1.85.1 grpcio-reflection==1.85.1 protobuf==7.37.1 || true
     sluice_npm express@5.3.0 serverless-http@4.0.0 || true
     command -v chromium >/dev/null 2>&1 || sluice_install_packages chromium || true

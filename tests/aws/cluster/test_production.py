@@ -61,7 +61,7 @@ def test_a_member_sees_only_its_team_with_every_client(production):
     production.cli("api", "create", unique("platform"))
     api_id = member.client("apigateway").create_rest_api(name="own")["id"]
     assert [api["id"] for api in member.cli("api", "list")["items"]] == [api_id]
-    cli = os.environ.get("AWSCLI_1") or pytest.skip("AWS CLI 1 is not installed; tests/run.sh installs it")
+    cli = os.environ.get("AWSCLI_1") or pytest.skip("AWS CLI 1 is not installed; tests/run.sh --full installs it")
     environment = os.environ | member.environment | {"PYTHONPATH": ""}
     output = subprocess.check_output([cli, "apigateway", "get-rest-apis", "--query", "items[].id"], env=environment, timeout=120)
     assert json.loads(output) == [api_id]

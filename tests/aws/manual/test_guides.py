@@ -29,7 +29,7 @@ GUIDES = find_guides()
 def link_clients(directory, aws_cli):
     directory.mkdir()
     for name, variable in {"aws": aws_cli, "sam": "SAM_CLI"}.items():
-        program = os.environ.get(variable) or pytest.skip(f"{variable} is not installed; tests/run.sh installs it")
+        program = os.environ.get(variable) or pytest.skip(f"{variable} is not installed; tests/run.sh --full installs it")
         (directory / name).symlink_to(program)
     return directory
 

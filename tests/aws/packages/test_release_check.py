@@ -14,7 +14,7 @@ EVERYTHING = CLIENTS | {"packages", "unit", "random", "kills", "quotas", "demo",
 @pytest.fixture
 def repository(tmp_path):
     if not shutil.which("cargo-nextest"):
-        pytest.skip("cargo-nextest is not installed; tests/run.sh installs it")
+        pytest.skip("cargo-nextest is not installed; tests/run.sh --full installs it")
     return MiniatureRepository(tmp_path)
 
 

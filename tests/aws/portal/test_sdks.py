@@ -223,7 +223,7 @@ def test_sdk_of_github_builds(cluster, github, tmp_path, language):
 @pytest.mark.slow
 def test_other_languages_use_openapi_generator(cluster, apigateway, store, tmp_path):
     if not shutil.which("openapi-generator-cli"):
-        pytest.skip("openapi-generator-cli is not installed; tests/run.sh installs it")
+        pytest.skip("openapi-generator-cli is not installed; tests/run.sh --full installs it")
     api_id = apigateway.import_rest_api(body=json.dumps(portal_support.pet_store("zoo", store.backend)))["id"]
     apigateway.create_deployment(restApiId=api_id, stageName="prod")
     for language, option, pattern in [("swift", "projectName=Zoo", "Zoo/Models/Pet.swift"), ("objectivec", "classPrefix=ZOO", "ZOOPet.m")]:

@@ -33,6 +33,8 @@ def act(name):
     assert status == 0
 """
 CONFTEST = """import os
+def pytest_addoption(parser):
+    parser.addoption("--skip-slow", action="store_true")
 def pytest_sessionfinish(session):
     if os.path.exists(os.environ["FAULTS"] + "/session"):
         session.exitstatus = 1
@@ -44,7 +46,7 @@ def server():
     yield
     act("teardown")
 def test_first():
-    assert "/release-check/" in os.environ["SLUICE_BINARY"]
+    assert os.environ.get("PROGRAMS", "/release-check/") in os.environ["SLUICE_BINARY"]
     act("stages")
 def test_second(server):
     act("stages_2")
@@ -82,8 +84,11 @@ FILES = {
     'sluice_build() { cargo build --quiet --locked "$@"; }\n',
     # The build of the next release names targets that only Sluice has.
     "tests/tools.sh": "sluice_slow_tools() { :; }\nsluice_released_programs() { :; }\n"
+    "sluice_selection_tools() { :; }\nsluice_quick_tools() { :; }\n"
     'cargo() { [[ "$*" == *next-level* ]] || command cargo "$@"; }\n',
     "tests/act.sh": ACT,
+    "tests/selection/rust.txt": "# A comment.\ntest(rule)\n| test(quota) # Another.\n",
+    "tests/selection/clients.txt": "# A comment.\nrest_api/test_keys.py # Another.\n",
     "tests/nextest.toml": '[profile.default]\nfail-fast = false\nstatus-level = "pass"\n[profile.all]\n',
     "tests/semver.sh": "#!/usr/bin/env bash\nexec bash tests/act.sh interfaces\n",
     "tests/soak/soak.py": 'import subprocess\nsubprocess.check_call(["bash", "tests/act.sh", "soak"])\n',
@@ -123,14 +128,23 @@ class MiniatureRepository:
 
     def check(self, *arguments, status=0, **faults):
         """Runs `tests/run.sh --all`, and returns the names of what ran. Each keyword names a test or script, and its fault."""
+        self.run("--all", *arguments, status=status, **faults)
+        return set(self.ran())
+
+    def ran(self):
+        """Returns the name of each test and script of the last run, once for each time that it ran."""
+        return sorted(self.log.read_text().split())
+
+    def run(self, *arguments, status=0, **faults):
+        """Runs `tests/run.sh`, and returns its output."""
         self.log.write_text("")
         for name, fault in faults.items():
             (self.faults / name).write_text(fault)
-        command = ["bash", "tests/run.sh", "--all", *arguments]
+        command = ["bash", "tests/run.sh", *arguments]
         # In a session of its own, so that the fault `interrupt` reaches no other process.
         options = {"capture_output": True, "text": True, "start_new_session": True, "timeout": 500}
         done = subprocess.run(command, cwd=self.root, env=self.environment, check=False, **options)
         for name in faults:
             (self.faults / name).unlink()
         assert done.returncode == status, done.stdout + done.stderr
-        return set(self.log.read_text().split())
+        return done.stdout

@@ -141,7 +141,7 @@ def pet_store(backend_url, authorizer_uri):
 
 def run(directory, *command, **environment):
     if not shutil.which(command[0]):
-        pytest.skip(f"{command[0]} is not installed; tests/run.sh installs it")
+        pytest.skip(f"{command[0]} is not installed; tests/run.sh --full installs it")
     done = subprocess.run(command, cwd=directory, env=os.environ | environment, capture_output=True, text=True, timeout=500, check=False)
     assert done.returncode == 0, (done.stdout + done.stderr)[-4000:]
     return done.stdout
@@ -160,7 +160,7 @@ def build(language, directory):
         run(directory, "node", compiler, "--strict", "--noEmit", "--skipDefaultLibCheck", "--module", "nodenext", *files("*.*ts"))
     elif language == "python":
         if not importlib.util.find_spec("mypy"):
-            pytest.skip("mypy is not installed; tests/run.sh installs it")
+            pytest.skip("mypy is not installed; tests/run.sh --full installs it")
         run(directory, sys.executable, "-m", "mypy", "--strict", "--no-site-packages", ".")
         run(directory, sys.executable, "-W", "error", "-c", f"import {next(directory.glob('*/py.typed')).parent.name}")
     elif language == "java":

@@ -33,7 +33,10 @@ pub fn has_node_modules(test: &str, modules: &[&str]) -> bool {
 fn has_packages(test: &str, (program, probe): (&str, [&str; 2]), modules: &[&str]) -> bool {
     let found = Command::new(program).args(probe).args(modules).output().is_ok_and(|output| output.status.success());
     if !found {
-        skip(test, &format!("`{program}` with {} is not installed; tests/run.sh installs it", modules.join(", ")));
+        skip(
+            test,
+            &format!("`{program}` with {} is not installed; tests/run.sh --full installs it", modules.join(", ")),
+        );
     }
     found
 }
