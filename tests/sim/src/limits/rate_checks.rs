@@ -28,7 +28,7 @@ pub(super) fn check(client: &RateClient, log: &[Request], timeline: &Timeline) -
 /// Guarantee 1: at most `burst + rate × t` requests are admitted in any `t` seconds.
 fn one_bucket(client: &RateClient, log: &[Request], timeline: &Timeline) -> Verdict {
     let (surplus, from, to) = largest_surplus(log, client.rate);
-    let allowed = capacity(client) + exceptions(client, timeline, from, to) + delayed_grants(log, from);
+    let allowed = capacity(client) + exceptions(client, timeline, from, to) + delayed_grants(log, timeline, from);
     if surplus <= allowed {
         return Ok(());
     }
@@ -39,14 +39,23 @@ fn one_bucket(client: &RateClient, log: &[Request], timeline: &Timeline) -> Verd
 }
 
 /// Returns the number of requests whose token may have been granted before the time `at`, but have arrived late.
-fn delayed_grants(log: &[Request], at: f64) -> f64 {
+fn delayed_grants(log: &[Request], timeline: &Timeline, at: f64) -> f64 {
     let recent = log.iter().filter(|request| (at - LEASE_TIME..=at).contains(&request.sent_at));
     let is_delayed = |request: &&Request| match request.result {
         Ok(()) => request.decided_at >= at && request.decided_at - request.sent_at > 0.03,
-        // Another request takes the token of one that has timed out.
-        Err(_) => request.decided_at - request.sent_at > 0.2,
+        // Another request takes its token.
+        Err(_) => has_stopped_waiting(request, timeline),
     };
     recent.filter(is_delayed).count() as f64
+}
+
+/// Returns whether a request was rejected while it waited for the leader's response. One timeout ends all waits on a node, so on a stalled
+/// link the wait can be short.
+fn has_stopped_waiting(request: &Request, timeline: &Timeline) -> bool {
+    let wait = request.decided_at - request.sent_at;
+    let samples = timeline.between(request.sent_at, request.decided_at);
+    let was_cut_off = samples.iter().any(|sample| sample.nodes[request.node].is_cut_off);
+    wait > 0.2 || (wait > 0.0 && was_cut_off)
 }
 
 fn capacity(client: &RateClient) -> f64 {

@@ -21,6 +21,8 @@ const RECONNECTION_ROUND_TRIPS: u32 = 6;
 #[derive(Debug, Clone, Copy)]
 pub(super) struct NodeSample {
     pub(super) is_in_outage: bool,
+    /// Whether the node could not reach a leader in time. An outage also includes the reconnection.
+    pub(super) is_cut_off: bool,
     /// The number of data nodes by which the node divides a limit.
     pub(super) known_nodes: f64,
     /// The seconds since a leader last confirmed the node's usage.
@@ -91,7 +93,12 @@ impl Timeline {
                 let uncommitted_for =
                     node.activity().committed_at.map_or(f64::INFINITY, |at| at.elapsed().as_secs_f64());
                 sample.round_trip = sample.round_trip.max(round_trip.as_secs_f64());
-                sample.nodes.push(NodeSample { is_in_outage, known_nodes: known_nodes[index].into(), uncommitted_for });
+                sample.nodes.push(NodeSample {
+                    is_in_outage,
+                    is_cut_off: !is_reachable,
+                    known_nodes: known_nodes[index].into(),
+                    uncommitted_for,
+                });
             }
             samples.push(sample);
         }
