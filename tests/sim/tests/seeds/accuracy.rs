@@ -1,4 +1,4 @@
-//! Compares a healthy cluster with one ideal bucket. These are the figures of "Accuracy" in `deploy/docs/limits.md`.
+//! Compares a healthy cluster with one ideal bucket. These are the figures of `deploy/docs/reference/rate-limits.md`.
 
 use std::time::Duration;
 
@@ -8,6 +8,8 @@ use crate::{guarantees::assert_none_throttled, verify};
 
 /// The number of equal clients over which results are averaged.
 const COPIES: usize = 4;
+/// The manual's percentage of requests that wait for the leader under steady traffic that is not near the rate.
+const RARE_WAITS: f64 = 0.1;
 
 /// Returns a cluster with one control node, which is cheaper to simulate.
 pub(crate) fn cluster(data_nodes: u64, seconds: u64) -> Scenario {
@@ -45,10 +47,11 @@ pub(crate) fn busy(load: f64, traffic: Traffic) -> RateClient {
 #[ignore = "slow tier"]
 fn busy_limits_on_32_nodes_act_as_one_bucket() {
     let goals = [
-        (busy(0.95, Traffic::Random), 0.1, 0.1),
+        (busy(0.95, Traffic::Random), 0.1, RARE_WAITS),
         // Just above the rate, requests beyond a lease wait for the leader's last tokens.
         (busy(1.05, Traffic::Skewed), 2.0, 20.0),
-        (busy(2.0, Traffic::Skewed), 0.5, 0.02),
+        // A node waits once whenever it finds its lease empty and does not know that the leader's bucket is too.
+        (busy(2.0, Traffic::Skewed), 0.5, RARE_WAITS),
         (busy(10.0, Traffic::Skewed), 0.5, 0.0),
         (busy(0.95, Traffic::Shifting), 0.1, 1.2),
         (busy(1.0, Traffic::OnOff), 4.5, 3.5),
