@@ -2,7 +2,7 @@
 
 use sluice_sim::{Fault, Promise, QuotaClient, RateClient, Scenario, Target, Traffic};
 
-use crate::{accuracy::cluster, verify};
+use crate::verify;
 
 /// Returns clients at 80 % of limits of all sizes, with balanced traffic and with all traffic on the first node.
 fn valid_clients() -> impl Iterator<Item = RateClient> {
@@ -47,36 +47,6 @@ fn nodes_that_left_take_nothing_after_a_restart_of_the_control_plane() {
         }
         scenario.level = level;
         assert_none_throttled(&scenario);
-    }
-}
-
-/// Checks the manual's limit for stalls under an overload, and returns each client's extra requests.
-fn extra_requests(limits: &[(f64, u32)], seconds: u32, target: Target, fault: Fault) -> Vec<f64> {
-    let clients = limits.iter().map(|(rate, burst)| RateClient::new(*rate, *burst, 3.0, Traffic::Steady));
-    let scenario = cluster(2, seconds.into()).with_rates(clients).with_fault(0.0..seconds.into(), target, fault);
-    let extra: Vec<f64> = verify(&scenario).clients.iter().map(|outcome| outcome.excess).collect();
-    eprintln!("{target:?}, {fault:?}: {extra:.0?} extra requests for {limits:?}");
-    for ((rate, burst), extra) in limits.iter().zip(&extra) {
-        assert!(*extra <= f64::from(*burst) + rate * 15.0, "{rate} a second, burst {burst}");
-    }
-    extra
-}
-
-#[test]
-fn a_stalling_link_does_not_raise_the_rate() {
-    let extra = extra_requests(&[(10.0, 10)], 120, Target::Data(1), Fault::Stalls { ms: 1_200, gap_ms: 100 });
-    assert!(extra[0] <= 20.0, "only the last stalls may be unpaid");
-}
-
-#[test]
-#[ignore = "slow tier"]
-fn ten_minutes_of_stalls_do_not_raise_any_rate() {
-    let limits = [(2.0, 1), (10.0, 1), (10.0, 10), (10.0, 50), (40.0, 40)];
-    let stalls = [(500, 300), (1_200, 100), (2_000, 500)].map(|(ms, gap_ms)| Fault::Stalls { ms, gap_ms });
-    for fault in stalls.into_iter().chain([Fault::SlowLink { round_trip_ms: 1_100 }]) {
-        for target in [Target::Data(1), Target::AllData] {
-            extra_requests(&limits, 600, target, fault);
-        }
     }
 }
 
@@ -130,12 +100,6 @@ fn a_spent_quota_is_reported_as_spent_without_a_leader() {
 fn a_node_without_leases_sends_one_heartbeat_a_second() {
     let message_rate = verify(&Scenario::new(2, 20)).message_rate;
     assert!((0.9..=1.1).contains(&message_rate), "{message_rate}");
-}
-
-#[test]
-#[ignore = "slow tier"]
-fn an_hour_of_released_leases_does_not_raise_the_rate() {
-    extra_requests(&[(40.0, 40)], 3_600, Target::Data(1), Fault::Stalls { ms: 2_000, gap_ms: 500 });
 }
 
 #[test]

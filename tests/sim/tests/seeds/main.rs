@@ -9,6 +9,7 @@ mod mutations;
 mod outages;
 mod processes;
 mod slow_links;
+mod stalls;
 
 use std::{env, path::Path, thread, time::Duration};
 
@@ -85,6 +86,12 @@ fn one_seed_run_twice_gives_the_same_trace_and_another_seed_another_one() {
 #[test]
 fn a_few_seeds_hold() {
     hold(1..=FEW);
+}
+
+/// In this seed, a stall delays the token of a request that another bucket's timeout rejects after 53 ms.
+#[test]
+fn a_token_that_arrives_after_its_request_was_rejected_counts_as_delayed() {
+    hold(303_288_447..=303_288_447);
 }
 
 #[test]
