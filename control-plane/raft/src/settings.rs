@@ -14,7 +14,7 @@ pub(crate) const ELECTION_MIN_ROUND_TRIPS: u32 = 2;
 /// an acknowledgement is two round trips old when the next arrives. The rest is for the heartbeat interval and for jitter.
 pub(crate) const ELECTION_MAX_ROUND_TRIPS: u32 = 4;
 /// The timeout for sending and installing a snapshot, after which the transfer restarts.
-const SNAPSHOT_TIMEOUT: Duration = Duration::from_secs(600);
+pub(crate) const SNAPSHOT_TIMEOUT: Duration = Duration::from_secs(600);
 
 /// Settings of Raft on one control node.
 #[derive(Debug, Clone)]

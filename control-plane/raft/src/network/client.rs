@@ -221,6 +221,7 @@ impl RaftNetworkV2<TypeConfig> for PeerClient {
         };
         let mut client = self.client(Lane::Bulk)?;
         let limit = option.hard_ttl();
+        let _transfer = self.network.transfers.begin(self.target);
         let sent = client.install_snapshot(within(limit, image::stream(begin, checkpoint)));
         // Cancel safe: the receiver discards a partial snapshot, and openraft sends it again.
         let reply = tokio::select! {

@@ -8,6 +8,7 @@ mod client;
 mod image;
 mod records;
 mod round_trips;
+mod transfers;
 
 use std::{
     collections::{BTreeMap, BTreeSet, HashMap},
@@ -20,7 +21,7 @@ use sluice_rpc::raft::raft_client::RaftClient;
 use tokio::sync::watch;
 
 pub use self::round_trips::SlowLink;
-use self::{ack_tracker::AckTracker, round_trips::RoundTrips};
+use self::{ack_tracker::AckTracker, round_trips::RoundTrips, transfers::SnapshotTransfers};
 pub(crate) use self::{
     client::PeerClient,
     records::{PeerRecord, PeerRecords, free_bytes},
@@ -60,6 +61,7 @@ pub(crate) struct Network {
     pub(crate) timeouts: RpcTimeouts,
     pub(crate) round_trips: RoundTrips,
     pub(crate) records: PeerRecords,
+    transfers: SnapshotTransfers,
     acknowledged: AckTracker,
     dialer: Dialer,
     runtime: tokio::runtime::Handle,
@@ -81,6 +83,7 @@ impl Network {
             timeouts: RpcTimeouts::new(settings),
             round_trips: RoundTrips::new(settings.round_trip_max()),
             records: PeerRecords::new(settings.data_dir.clone(), settings.clock_skew_ms),
+            transfers: SnapshotTransfers::default(),
             acknowledged: AckTracker::default(),
             dialer,
             runtime,
@@ -88,6 +91,12 @@ impl Network {
             removal_notice: watch::Sender::new(false),
             addresses,
         }
+    }
+
+    /// Returns whether a snapshot is on its way to a follower that responds to heartbeats. openraft also tries to send one to a dead node.
+    pub(crate) fn is_sending_snapshot(&self) -> bool {
+        let mut records = self.transfers.receivers().into_iter().filter_map(|receiver| self.records.of(receiver));
+        records.any(|record| record.last_contact.elapsed() < self.timeouts.message)
     }
 
     /// Replaces the members' addresses and drops connections to any other address.

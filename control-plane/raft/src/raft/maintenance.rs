@@ -14,6 +14,7 @@ use crate::{
     disk::{Ballast, shortage},
     log::Growth,
     network::Network,
+    settings::SNAPSHOT_TIMEOUT,
     state_manager::StateManager,
 };
 
@@ -52,6 +53,7 @@ impl Maintenance {
     /// Periodically checks free disk space and triggers snapshots, until Raft stops.
     pub(super) async fn run(self) {
         let mut last = Instant::now();
+        let mut due_since = None;
         let mut tick = tokio::time::interval(TICK);
         loop {
             // Cancel safe: both conditions are checked again below.
@@ -64,14 +66,29 @@ impl Maintenance {
             // This stays true until a checkpoint starts, because openraft ignores triggers while it is building one.
             let grown = self.growth.is_exceeded();
             let interval = if is_short { self.interval.min(SHORT_INTERVAL) } else { self.interval };
-            if grown || (last.elapsed() >= interval && self.has_new_entries()) {
-                last = Instant::now();
-                info!(grown, "raft snapshot requested");
-                if self.core.trigger().snapshot().await.is_err() {
-                    return;
-                }
+            let is_due = grown || (last.elapsed() >= interval && self.has_new_entries());
+            if !is_due {
+                due_since = None;
+                continue;
+            }
+            if !is_short && self.must_postpone(*due_since.get_or_insert_with(Instant::now)) {
+                continue;
+            }
+            due_since = None;
+            last = Instant::now();
+            info!(grown, "raft snapshot requested");
+            if self.core.trigger().snapshot().await.is_err() {
+                return;
             }
         }
+    }
+
+    /// Returns whether a due snapshot must wait for the transfer of the previous one, for at most the timeout of a transfer.
+    ///
+    /// A new snapshot purges the entries that the receiver needs next. It would then need that snapshot too, and under steady writes never
+    /// catch up. openraft itself retains the entries once it replicates them.
+    fn must_postpone(&self, due_since: Instant) -> bool {
+        due_since.elapsed() < SNAPSHOT_TIMEOUT && self.network.is_sending_snapshot()
     }
 
     /// Publishes whether low disk space blocks changes, and creates or deletes the file that reserves emergency space. Returns whether this

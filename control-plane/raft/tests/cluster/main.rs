@@ -2,6 +2,7 @@
 
 #![expect(clippy::unwrap_used, reason = "a test fails where it unwraps")]
 
+mod catch_up;
 mod harness;
 mod lost_state;
 mod members;
