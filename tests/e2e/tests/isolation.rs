@@ -179,17 +179,8 @@ impl Lab {
         items.iter().any(|token| token["createdBy"] == actor)
     }
 
-    /// Calls `method` on the first control node from `host` and returns the gRPC status. The call has an empty message and uses the host's
-    /// certificate, if any.
-    ///
-    /// Transport failures are retried, because they do not show whether the call is authorized.
+    /// Calls `method` on the first control node from `host` and returns the gRPC status. The call uses the host's certificate, if any.
     fn grpc_status(&self, host: usize, method: &str) -> String {
-        (0..5).find_map(|_| self.grpc_exchange(host, method)).unwrap_or_else(|| "none".to_owned())
-    }
-
-    fn grpc_exchange(&self, host: usize, method: &str) -> Option<String> {
-        let body = self.directory.join("empty.grpc");
-        fs::write(&body, [0; 5]).unwrap();
         let node = self.node_dir(host);
         let identity = [node.join("identity"), node].into_iter().find(|directory| directory.join("node.pem").is_file());
         let mut command = self.network.on(host, "curl");
@@ -199,10 +190,12 @@ impl Lab {
         if let Some(identity) = identity {
             command.arg("--cert").arg(identity.join("node.pem")).arg("--key").arg(identity.join("node.pem"));
         }
-        command.arg("--data-binary").arg(format!("@{}", body.display()));
+        // No body: a denial can come before the node has read one, and curl 7 then discards the response with the reset stream.
+        command.args(["-X", "POST"]);
         let output = command.arg(format!("{}/sluice.{method}", self.control_url(0))).output().unwrap();
         let headers = text(&output.stdout);
-        headers.lines().find_map(|line| line.strip_prefix("grpc-status: ").map(|status| status.trim().to_owned()))
+        let status = headers.lines().find_map(|line| line.strip_prefix("grpc-status: "));
+        status.unwrap_or_else(|| panic!("{method} has no status: {output:?}")).trim().to_owned()
     }
 
     /// Asserts that admin calls are rejected without a token, with a wrong token, and without TLS.
