@@ -3,7 +3,7 @@
 #   tests/run.sh                                the selection in tests/selection, which covers every subject
 #   tests/run.sh --rest                         the rest of the quick tier
 #   tests/run.sh --full                         the whole quick tier: the Rust tests, then the tests with real clients
-#   tests/run.sh crate NAME [ARGUMENT...]       builds and runs only one crate's tests; arguments go to cargo-nextest
+#   tests/run.sh [--all] crate NAME [FILTER]    builds and runs only one crate's tests; NAME is such as plan or control-plane/plan
 #   tests/run.sh [--all] rust [ARGUMENT...]     the quick tier's Rust tests; arguments, such as a part of a name, go to cargo-nextest
 #   tests/run.sh [--all] clients [ARGUMENT...]  its tests in tests/aws; arguments, such as file names, go to pytest
 #   tests/run.sh lint                           the formatter, the linters and the type checkers
@@ -41,8 +41,8 @@ if [ "${1:-}" = --all ]; then
     [[ $# -eq 0 || "$is_fresh ${#requested_steps[@]}" == "no 0" ]] || usage_error "--fresh and --step cannot be combined with: $*"
 fi
 case "$tier ${1:-} $#" in
-    "quick crate 1") usage_error "crate needs the name of a crate" ;;
-    *"  0" | *" rust "* | *" clients "* | "quick crate "* | "quick --rest 1" | "quick --full 1") ;;
+    *" crate 1") usage_error "crate needs the name of a crate" ;;
+    *"  0" | *" rust "* | *" clients "* | *" crate "* | "quick --rest 1" | "quick --full 1") ;;
     "quick lint 1" | "quick semver 1" | "quick endurance 1") ;;
     *" -h 1" | *" --help 1") usage && exit ;;
     *) usage_error "unexpected arguments: $*" ;;
@@ -186,7 +186,8 @@ run_selection() {
     mapfile -t files < <(selection clients)
     step "Rust tests" nextest --filterset "$(selection rust)"
     step "client tests" pytest "${files[@]}"
-    rust_tests=$(cargo nextest list --locked --cargo-quiet "${rust_targets[@]}" --message-format oneline --filterset "not ($(selection rust))" | wc -l)
+    rust_tests=$(cargo nextest list --locked --cargo-quiet "${rust_targets[@]}" --message-format json --filterset "not ($(selection rust))" |
+        jq '[."rust-suites"[].testcases[] | select(."filter-match".status == "matches")] | length')
     client_files=$(find tests/aws -name 'test_*.py' | wc -l)
     echo "$rust_tests $((client_files - ${#files[@]}))" >"$results/left-out"
 }
@@ -199,11 +200,12 @@ run_rest() {
     step "client tests" pytest "${files[@]/#/--ignore=}"
 }
 
-# Builds and runs the tests of the crate $1, which is a package's name with or without `sluice-`. The other arguments go to nextest.
+# Builds and runs the tests of the crate $1, which is its directory, or its name with or without `sluice-`. The other arguments go to nextest.
 run_crate() {
     local package="sluice-${1#sluice-}"
+    [ ! -f "$1/Cargo.toml" ] || package=$(sed -n '0,/^name = /s/^name = "\(.*\)"$/\1/p' "$1/Cargo.toml")
+    grep -qxF "name = \"$package\"" Cargo.lock || usage_error "there is no crate \`$1\`; name one of the members in Cargo.toml"
     shift
-    grep -qxF "name = \"$package\"" Cargo.lock || usage_error "there is no crate \`$package\`; see the names in */*/Cargo.toml"
     if [ "$package" = sluice-e2e ]; then
         prepare sluice_rust_tools --
     else

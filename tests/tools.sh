@@ -180,10 +180,11 @@ sluice_pytest() {
     sluice_pip pytest==9.2.0 pytest-xdist==3.9.0 pytest-timeout==2.4.0
 }
 
-# Clients of WebSocket APIs and of JWT authorizers.
+# Clients of WebSocket APIs, JWT authorizers and the gRPC API.
 sluice_protocol_clients() {
     sluice_pip websockets==17.4 || true
     sluice_pip joserfc==1.8.0 cryptography==51.0.1 || true
+    sluice_pip grpcio==1.85.1 grpcio-reflection==1.85.1 protobuf==7.37.1 || true
 }
 
 # Tools of both test suites. A test whose tool could not be installed is counted as skipped.
@@ -240,7 +241,6 @@ sluice_client_tools() {
     if OLD_NODE_CLIENTS=$(sluice_npm osls@3.78.0 esbuild@0.28.2 >&2 && echo "$npm_programs"); then export OLD_NODE_CLIENTS; fi
     command -v pebble >/dev/null 2>&1 || sluice_install_packages pebble || true
     sluice_protocol_clients
-    sluice_pip grpcio==1.85.1 grpcio-reflection==1.85.1 protobuf==7.37.1 || true
     sluice_npm express@5.3.0 serverless-http@4.0.0 || true
     command -v chromium >/dev/null 2>&1 || sluice_install_packages chromium || true
     sluice_npm playwright-core@1.64.1 axe-core@4.14.1 || true

@@ -18,6 +18,8 @@ from production_cluster import SharedProduction
 # With the default threshold, scanning botocore's models takes a quarter of the interpreter's time.
 gc.set_threshold(50_000)
 PRODUCTION_GROUP = pytest.mark.xdist_group("production")
+# These have few tests, but wait for a long time.
+WAITING_FILES = {"test_rollouts.py", "test_slow_leader.py"}
 
 
 def report_server_error(server, request, address, report=socketserver.BaseServer.handle_error):
@@ -45,7 +47,7 @@ def pytest_collection_modifyitems(config, items):
             item.add_marker(PRODUCTION_GROUP)
     # The longest groups start first.
     sizes = Counter(item.path for item in running)
-    items.sort(key=lambda item: (item.path not in on_production, -sizes[item.path], item.path))
+    items.sort(key=lambda item: (item.path not in on_production, item.path.name not in WAITING_FILES, -sizes[item.path], item.path))
 
 
 def uses_production(item):
