@@ -202,17 +202,17 @@ run_rest() {
 
 # Builds and runs the tests of the crate $1, which is its directory, or its name with or without `sluice-`. The other arguments go to nextest.
 run_crate() {
-    local package="sluice-${1#sluice-}"
-    [ ! -f "$1/Cargo.toml" ] || package=$(sed -n '0,/^name = /s/^name = "\(.*\)"$/\1/p' "$1/Cargo.toml")
-    grep -qxF "name = \"$package\"" Cargo.lock || usage_error "there is no crate \`$1\`; name one of the members in Cargo.toml"
+    local crate="sluice-${1#sluice-}"
+    [ ! -f "$1/Cargo.toml" ] || crate=$(sed -n '0,/^name = /s/^name = "\(.*\)"$/\1/p' "$1/Cargo.toml")
+    grep -qxF "name = \"$crate\"" Cargo.lock || usage_error "there is no crate \`$1\`; name one of the members in Cargo.toml"
     shift
-    if [ "$package" = sluice-e2e ]; then
+    if [ "$crate" = sluice-e2e ]; then
         prepare sluice_rust_tools --
     else
         step "tools" install_tools sluice_nextest
     fi
     # With sluice-features, dependencies have the same features as in every other build. Only this crate is built incrementally.
-    rust_targets=(--package "$package" --package sluice-features --tests --config "profile.dev.package.$package.incremental=true")
+    rust_targets=(--package "$crate" --package sluice-features --tests --config "profile.dev.package.$crate.incremental=true")
     step "Rust tests" nextest "$@"
 }
 
