@@ -127,6 +127,7 @@ def main() -> None:
     for name in ("rounds", "rate"):
         if (value := getattr(options, name)) is not None and value < 1:
             parser.error(f"--{name} must be at least 1, found {value}")
+    open_loop.build()
     print(f"Processor: {processor()}")
     # wrk and the CLI inherit the core.
     os.sched_setaffinity(0, {LOAD_CORE})

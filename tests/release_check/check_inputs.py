@@ -19,7 +19,7 @@ PAGE = re.compile(r"README\.md|deploy/CHANGELOG[\w-]*\.md|deploy/docs/.+|deploy/
 CLIENT_TEST = re.compile(r"tests/aws/[^/]+/test_\w+\.py")
 CLIENT_FILE = re.compile(r"tests/(aws|soak)/.+")
 # Rust files in a crate's `tests` directory, and the crates that no other crate depends on.
-RUST_TEST = re.compile(r"[^/]+/[^/]+/tests/.+\.rs|tests/(bench|fuzz|parity|sim|tidy)/.+")
+RUST_TEST = re.compile(r"[^/]+/[^/]+/tests/.+\.rs|tests/(bench|fuzz|open-loop|parity|sim|tidy)/.+")
 NOT_IN_PACKAGES = re.compile(r"tests/.+|[^/]+/[^/]+/tests/.+")
 # The code that all files of tests/e2e/tests share.
 CLUSTER_SUPPORT = re.compile(r"tests/e2e/(src/.+|tests/main\.rs)")
