@@ -8,7 +8,7 @@ use std::cell::Cell;
 use sluice_model::limits;
 
 use super::{
-    node::{AdditionalSchema, Dependency, Inclusivity, Node, NodeId, NumericLimit, Rule},
+    node::{AdditionalSchema, Dependency, Inclusivity, Items, Members, Node, NodeId, NumericLimit, Rule, is_same_name},
     number::Number,
     tape::{Entry, Tape},
 };
@@ -65,34 +65,70 @@ impl<'a> Evaluator<'a> {
                 return false;
             }
         }
-        (node.members.is_none() && node.items.is_none()) || self.children_match(node, at, depth)
+        match (self.tape.entry(at), &node.members, &node.items) {
+            (Entry::Object { .. }, Some(members), _) => self.members_match(members, at, depth + 1),
+            (Entry::List { .. }, _, Some(items)) => self.items_match(items, at, depth + 1),
+            _ => true,
+        }
     }
 
     #[inline(never)]
-    fn children_match(&self, node: &Node, at: usize, depth: u32) -> bool {
-        let matches_additional = |others: AdditionalSchema, value: usize| match others {
+    fn members_match(&self, members: &Members, at: usize, depth: u32) -> bool {
+        let mut expected = 0;
+        for (name, value) in self.tape.members(at) {
+            let named = members.named_from(name, &mut expected);
+            if !self.spend(1) {
+                return false;
+            }
+            if let Some(schema) = named
+                && !self.matches_schema(schema, value, depth)
+            {
+                return false;
+            }
+            let is_valid = if members.matching.is_empty() {
+                named.is_some() || self.matches_other(members, value, depth)
+            } else {
+                self.matches_patterns(members, name, value, depth)
+            };
+            if !is_valid {
+                return false;
+            }
+        }
+        true
+    }
+
+    /// Applies `patternProperties` to a member, and `additionalProperties` if neither they nor `properties` match its name.
+    #[inline(never)]
+    fn matches_patterns(&self, members: &Members, name: &str, value: usize, depth: u32) -> bool {
+        let mut is_known = members.named(name).is_some();
+        for (pattern, schema) in &members.matching {
+            if self.spend(name.len()) && pattern.matches(name) {
+                is_known = true;
+                if !self.matches_schema(*schema, value, depth) {
+                    return false;
+                }
+            }
+        }
+        is_known || self.matches_other(members, value, depth)
+    }
+
+    /// Applies `additionalProperties` to a member.
+    #[inline(never)]
+    fn matches_other(&self, members: &Members, value: usize, depth: u32) -> bool {
+        self.matches_additional(members.others, value, depth)
+    }
+
+    #[inline(never)]
+    fn items_match(&self, items: &Items, at: usize, depth: u32) -> bool {
+        self.tape.items(at).enumerate().all(|(index, item)| self.matches_additional(items.at(index), item, depth))
+    }
+
+    #[inline(always)]
+    fn matches_additional(&self, others: AdditionalSchema, at: usize, depth: u32) -> bool {
+        match others {
             AdditionalSchema::Allowed => true,
             AdditionalSchema::Refused => false,
-            AdditionalSchema::Schema(schema) => self.matches_schema(schema, value, depth + 1),
-        };
-        match (self.tape.entry(at), &node.members, &node.items) {
-            (Entry::Object { .. }, Some(members), _) => self.tape.members(at).all(|(name, value)| {
-                let named = members.named(name);
-                // `additionalProperties` applies only if neither `properties` nor `patternProperties` matches.
-                let mut is_known = named.is_some();
-                self.spend(1)
-                    && named.is_none_or(|schema| self.matches_schema(schema, value, depth + 1))
-                    && members.matching.iter().all(|(pattern, schema)| {
-                        let matches = self.spend(name.len()) && pattern.matches(name);
-                        is_known |= matches;
-                        !matches || self.matches_schema(*schema, value, depth + 1)
-                    })
-                    && (is_known || matches_additional(members.others, value))
-            }),
-            (Entry::List { .. }, _, Some(items)) => {
-                self.tape.items(at).enumerate().all(|(index, item)| matches_additional(items.at(index), item))
-            }
-            _ => true,
+            AdditionalSchema::Schema(schema) => self.matches_schema(schema, at, depth),
         }
     }
 
@@ -196,7 +232,7 @@ impl<'a> Evaluator<'a> {
                 if here == end as usize {
                     here = at + 1;
                 }
-                let is_it = self.tape.text(here) == Some(&**name);
+                let is_it = self.tape.text(here).is_some_and(|found| is_same_name(found, name));
                 here = self.tape.after(here + 1);
                 if is_it {
                     return true;

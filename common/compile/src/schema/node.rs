@@ -2,7 +2,9 @@
 //!
 //! Schemas refer to each other by index, so each is compiled and stored once, however many models and methods use it.
 
-use std::{collections::HashMap, sync::Arc};
+use std::sync::Arc;
+
+use indexmap::IndexMap;
 
 use super::{
     format::Format,
@@ -103,8 +105,8 @@ pub(super) enum Inclusivity {
 /// The schemas of an object's members.
 #[derive(Debug)]
 pub(super) struct Members {
-    /// The schemas in `properties`.
-    pub(super) named: HashMap<Box<str>, NodeId, foldhash::fast::RandomState>,
+    /// The schemas in `properties`, in their order.
+    pub(super) named: IndexMap<Box<str>, NodeId, foldhash::fast::RandomState>,
     /// The length of the longest name in `properties`.
     pub(super) name_bytes_max: usize,
     pub(super) matching: Box<[(Arc<Pattern>, NodeId)]>,
@@ -164,16 +166,68 @@ impl Node {
 impl Members {
     /// Returns the schema for `name` in `properties`. Ignores `patternProperties`.
     pub(super) fn named(&self, name: &str) -> Option<NodeId> {
+        self.named_from(name, &mut 0)
+    }
+
+    /// Like [`Self::named`], but first tries the property at the index `expected`, and advances that past the match. Bodies often follow
+    /// the schema's order.
+    #[inline(always)]
+    pub(super) fn named_from(&self, name: &str, expected: &mut usize) -> Option<NodeId> {
+        let (index, schema) = match self.named.get_index(*expected) {
+            Some((known, schema)) if is_same_name(known, name) => (*expected, *schema),
+            _ => self.look_up(name)?,
+        };
+        *expected = index + 1;
+        Some(schema)
+    }
+
+    #[inline(never)]
+    fn look_up(&self, name: &str) -> Option<(usize, NodeId)> {
         // A lookup counts as one step, so a client must not be able to make it hash a huge name.
         if name.len() > self.name_bytes_max {
             return None;
         }
-        self.named.get(name).copied()
+        self.named.get_full(name).map(|(index, _, schema)| (index, *schema))
     }
+}
+
+/// Compares two property names. Most are so short that a call of `memcmp` would take longer than the comparison.
+#[inline(always)]
+pub(super) fn is_same_name(left: &str, right: &str) -> bool {
+    /// Returns the first and the last `N` bytes, which may overlap.
+    fn ends<const N: usize>(name: &str) -> Option<(&[u8; N], &[u8; N])> {
+        name.as_bytes().first_chunk().zip(name.as_bytes().last_chunk())
+    }
+    left.len() == right.len()
+        && match left.len() {
+            2..4 => ends::<2>(left) == ends(right),
+            4..8 => ends::<4>(left) == ends(right),
+            8..16 => ends::<8>(left) == ends(right),
+            _ => left == right,
+        }
 }
 
 impl Items {
     pub(super) fn at(&self, index: usize) -> AdditionalSchema {
         self.first.get(index).map_or(self.others, |schema| AdditionalSchema::Schema(*schema))
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn names_of_any_length_differ_in_any_byte() {
+        for length in 0..40 {
+            let name = "a".repeat(length);
+            assert!(is_same_name(&name, &name.clone()));
+            assert!(!is_same_name(&name, &format!("{name}a")));
+            for at in 0..length {
+                let mut other = name.clone();
+                other.replace_range(at..=at, "b");
+                assert!(!is_same_name(&name, &other), "{other}");
+            }
+        }
     }
 }
