@@ -32,7 +32,7 @@ class FunctionApi(Sluice):
     def deploy(self, workload: Workload, backend_port: int) -> str:
         (self.directory / "code").mkdir()
         function = {
-            "runtime": "nodejs20.x",
+            "runtime": "nodejs26.x",
             "handler": "index.handler",
             "code": {"path": str(self.write("code/index.js", HANDLER % workload.body_bytes).parent)},
             "memorySize": 512,

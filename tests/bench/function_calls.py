@@ -39,7 +39,7 @@ class Language:
 
 LANGUAGES = {
     "nodejs": Language(
-        "nodejs20.x",
+        "nodejs26.x",
         "js",
         """const body = 'x'.repeat(1024)
 exports.handler = async (event) => {
