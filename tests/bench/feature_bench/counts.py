@@ -47,7 +47,7 @@ def count_in_user_space(setup: Setup, name: str, program: Path, saved_profile: P
     return {
         "instructions": int(re.findall(r"^totals: (\d+)", profile, re.MULTILINE)[0]) / requests,
         "clock reads": calls(profile, r"clock_gettime\S*") / requests,
-        "allocations": calls(profile, "mi_(?:m|z|re)alloc_aligned") / requests,
+        "allocations": calls(profile, r"mi_(?:wmalloc_small|(?:m|z|re)alloc(?:_aligned)?)") / requests,
     }
 
 
