@@ -31,7 +31,16 @@ pub(crate) struct ToolCallMessage<'a> {
 impl ToolCallMessage<'_> {
     pub(crate) fn received<'v>(&'v self, connection: &'v Connection) -> Received<'v> {
         let body = RequestBody::full(self.body.clone());
-        Received { parts: self.parts, body, has_body: true, verb: None, sent_head: None, is_sample: false, connection }
+        Received {
+            parts: self.parts,
+            body,
+            has_body: true,
+            verb: None,
+            may_have_override: true,
+            sent_head: None,
+            is_sample: false,
+            connection,
+        }
     }
 }
 

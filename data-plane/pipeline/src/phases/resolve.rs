@@ -107,7 +107,7 @@ impl Resolve {
         }
         let checks_override =
             variant.api.protocol == Protocol::Rest && variant.api.strictness.has(Check::MethodOverride);
-        if checks_override && has_ambiguous_override(sent) {
+        if checks_override && received.may_have_override && has_ambiguous_override(sent) {
             return Err(Fault::new(FaultKind::MalformedRequest, "X-HTTP-Method-Override must have one method").into());
         }
         Ok(Resolved { received, view, stage, variant, path_start })

@@ -32,6 +32,8 @@ pub(crate) struct Received<'v> {
     pub(crate) has_body: bool,
     /// The original HTTP method, if the client overrode it.
     pub(crate) verb: Option<Method>,
+    /// False if the head is known to lack `X-HTTP-Method-Override`, which saves a second lookup.
+    pub(crate) may_have_override: bool,
     /// The head that the client sent and signed, if `parts` is another reading of it.
     pub(crate) sent_head: Option<&'v request::Parts>,
     /// Whether the gateway made the request up; see [`Self::sample`].
@@ -58,10 +60,9 @@ impl<'v> Received<'v> {
             return Err(malformed("the request target has no path"));
         }
         check_host(parts).map_err(malformed)?;
-        let effective_method = match overriding_method(&parts.headers) {
-            Some(method) if is_rest_api(parts) => Some(method),
-            _ => None,
-        };
+        let may_have_override = parts.headers.contains_key(&METHOD_OVERRIDE);
+        let effective_method =
+            if may_have_override && is_rest_api(parts) { overriding_method(&parts.headers) } else { None };
         let body =
             body.map_err(|_| Fault::new(FaultKind::RequestTooLarge, "Content-Length exceeds the request body limit"))?;
         if body.exact_len().is_none() && !is_chunked_alone(&parts.headers) {
@@ -69,7 +70,7 @@ impl<'v> Received<'v> {
         }
         let has_body = body.exact_len() != Some(0);
         let verb = effective_method.map(|effective_method| std::mem::replace(&mut parts.method, effective_method));
-        Ok(Self { parts, body, has_body, verb, sent_head: None, is_sample: false, connection })
+        Ok(Self { parts, body, has_body, verb, may_have_override, sent_head: None, is_sample: false, connection })
     }
 
     /// Wraps a head without a body, to find out how the pipeline would treat it. Such a request is never sent to a backend.
@@ -79,6 +80,7 @@ impl<'v> Received<'v> {
             body: RequestBody::empty(),
             has_body: false,
             verb: None,
+            may_have_override: true,
             sent_head: None,
             is_sample: true,
             connection,

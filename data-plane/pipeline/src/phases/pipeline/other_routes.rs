@@ -57,6 +57,7 @@ impl Pipeline {
         let routed = &mut *own.guarded.routed;
         let head = head_for(other, routed)?;
         let received = Received {
+            may_have_override: true,
             parts: &head,
             body: std::mem::replace(&mut routed.received.body, RequestBody::empty()),
             verb: routed.received.verb.clone(),
