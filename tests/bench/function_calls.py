@@ -20,7 +20,7 @@ from peers import RUN_SECONDS, Subject, cpu_between, processor, spread
 from proxies import LOAD_CORE, Nginx, Server, Sluice, Workload, installed
 
 PROCESSES = 10
-WORKLOAD = Workload("1 KB", 1024, target=2.5)
+WORKLOAD = Workload("1 KB", 1024, target=2)
 # Each process needs some thousands of calls before its code is optimized.
 WARM_UP_SECONDS = 5
 

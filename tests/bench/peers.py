@@ -27,7 +27,7 @@ WARM_UP_SECONDS, RUN_SECONDS, SETTLE_SECONDS = 1, 3, 1.5
 CONNECTIONS = 64
 WORKLOADS = {
     "proxy": Workload("proxy, 1 KB", 1024, target=0.95),
-    "keyed": Workload("proxy, 1 KB, with key, rate limit, quota and JSON access log", 1024, target=0.90, keyed=True),
+    "keyed": Workload("proxy, 1 KB, with key, rate limit, quota and JSON access log", 1024, target=1.05, keyed=True),
     "cache": Workload("cache hit, 1 KB", 1024, target=0.75, cached=True),
     "large": Workload("proxy, 100 KB", 102_400, target=0.95),
 }

@@ -147,7 +147,7 @@ LOGGED_STAGE = {"methodSettings": {"*/*": {"loggingLevel": "INFO"}}}
 CLOSING = Request(headers={"Connection": "close"})
 
 FEATURES = {
-    "plain": Feature("plain GET", target=1.3),
+    "plain": Feature("plain GET", target=0.95),
     "cache": Feature(
         "cache hit", stage={"cacheClusterEnabled": True, "methodSettings": {"*/*": {"cachingEnabled": True, "cacheTtlInSeconds": 3600}}}
     ),
@@ -159,7 +159,7 @@ FEATURES = {
     "validation": Feature(
         "validation of 100 KB",
         order(1250),
-        target=8,
+        target=4,
         api={
             "models": {"Order": {"contentType": "application/json", "schema": json.dumps(ORDER_SCHEMA)}},
             "requestValidators": {"body": {"validateRequestBody": True}},
