@@ -84,7 +84,8 @@ def measure_latency(subject: Subject, rate: float) -> LatencyRound:
 def compare_latency(rates: dict[Subject, float], rounds: int) -> None:
     results = [[measure_latency(subject, rate) for subject, rate in rates.items()] for _ in range(rounds)]
     headings = [*(f"p{percentile}, ms" for percentile in PERCENTILES), "generator's delay, ms"]
-    print(f"\n  {'':10}{'requests/s':12}" + "".join(f"{heading:24}" for heading in headings) + CORE_HEADINGS)
+    print("\n  Latency. The generator's delay is at the same percentiles, and `no proxy` calls the backend directly.")
+    print(f"  {'':10}{'offered/s':12}" + "".join(f"{heading:24}" for heading in headings) + CORE_HEADINGS)
     for (subject, rate), own in zip(rates.items(), zip(*results)):
         latencies = list(zip(*(each.latencies for each in own)))
         delays = [median(column) for column in zip(*(each.generator_delays for each in own))]
