@@ -2,7 +2,7 @@
 
 import pytest
 from harness import eventually
-from stack_support import Stack, failing, function, log_group, ref, resource
+from stack_support import Stack, failing, function, log_group, mock_api, ref, resource
 
 pytestmark = pytest.mark.slow
 
@@ -21,6 +21,52 @@ def http_body(uri="http://127.0.0.1:9/old", integration=None, **members):
 def http_api(body, **properties):
     stage = resource("ApiGatewayV2::Stage", ApiId=ref("Api"), StageName="prod", AutoDeploy=True)
     return {"Api": resource("ApiGatewayV2::Api", Body=body, **properties), "Stage": stage}
+
+
+@pytest.mark.parametrize("fails", [False, True])
+def test_an_update_and_its_rollback_leave_outside_changes_to_other_properties(cluster, apigateway, stack, fails):
+    def template(text, **method_setting):
+        resources = mock_api("a")
+        settings = {"ResourcePath": "/*", "HttpMethod": "*", "ThrottlingRateLimit": 100} | method_setting
+        resources["Stage"]["Properties"]["MethodSettings"] = [settings]
+        resources["Get"]["Properties"]["OperationName"] = text
+        return resources | {
+            "Plan": resource("ApiGateway::UsagePlan", Description=text, Throttle={"RateLimit": 100, "BurstLimit": 100}),
+            "Worker": function("a", Description=text, ReservedConcurrentExecutions=5),
+            "Version": resource("Lambda::Version", FunctionName=ref("Worker")),
+            "Live": resource("Lambda::Alias", FunctionName=ref("Worker"), Name="live", FunctionVersion="$LATEST", Description=text),
+        }
+
+    def replace(path, value):
+        return [{"op": "replace", "path": path, "value": value}]
+
+    ids = stack.create(template("one")).ids()
+    functions = cluster.client("lambda")
+    stage = {"restApiId": ids["Api"], "stageName": "prod"}
+    method = {"restApiId": ids["Api"], "resourceId": apigateway.get_rest_api(restApiId=ids["Api"])["rootResourceId"], "httpMethod": "GET"}
+    apigateway.update_usage_plan(usagePlanId=ids["Plan"], patchOperations=replace("/throttle/rateLimit", "1"))
+    apigateway.update_stage(**stage, patchOperations=replace("/*/*/throttling/rateLimit", "2"))
+    apigateway.update_method(**method, patchOperations=replace("/authorizationType", "AWS_IAM"))
+    functions.put_function_concurrency(FunctionName=ids["Worker"], ReservedConcurrentExecutions=0)
+    functions.update_alias(FunctionName=ids["Worker"], Name="live", FunctionVersion="1")
+
+    changed = template("two", MetricsEnabled=True)
+    if fails:
+        stack.update(changed | {"Bad": failing(*changed)}, "UPDATE_ROLLBACK_COMPLETE")
+    else:
+        stack.update(changed)
+    text = "one" if fails else "two"
+    plan = apigateway.get_usage_plan(usagePlanId=ids["Plan"])
+    assert (plan["description"], plan["throttle"]["rateLimit"]) == (text, 1)
+    settings = apigateway.get_stage(**stage)["methodSettings"]["*/*"]
+    assert (settings["metricsEnabled"], settings["throttlingRateLimit"]) == (not fails, 2)
+    found = apigateway.get_method(**method)
+    assert (found["operationName"], found["authorizationType"]) == (text, "AWS_IAM")
+    worker = functions.get_function(FunctionName=ids["Worker"])
+    assert (worker["Configuration"]["Description"], worker["Concurrency"]["ReservedConcurrentExecutions"]) == (text, 0)
+    alias = functions.get_alias(FunctionName=ids["Worker"], Name="live")
+    assert (alias["Description"], alias["FunctionVersion"]) == (text, "1")
+    assert "Warning: the unchanged" not in stack.reasons()
 
 
 def test_removing_a_property_of_an_http_api_leaves_separate_routes(cluster, stack):

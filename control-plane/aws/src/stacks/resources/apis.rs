@@ -131,7 +131,7 @@ impl Lifecycle for Api {
             return Ok(());
         }
         let imported = step.import(import_request(step).await?).await?;
-        with_default_name(step, &imported["name"]).merge(physical).await
+        with_default_name(step, &imported["name"]).merge_from(None, physical).await
     }
 
     async fn update(&self, step: &Step<'_>, physical: &mut Physical) -> Result<()> {
@@ -140,7 +140,8 @@ impl Lifecycle for Api {
             return Err(StepError::new("Target cannot be added or removed; give the API another logical ID"));
         }
         let current = step.call(step.bare_request(step.row.read)).await?;
-        with_default_name(step, &current["name"]).merge(physical).await?;
+        let previous = step.previous().map(|previous| with_default_name(&previous, &current["name"]));
+        with_default_name(step, &current["name"]).merge_from(previous, physical).await?;
         if ["Target", "RouteKey", "CredentialsArn"].iter().any(|name| step.has_changed(name)) {
             let route_key = step.members["routeKey"].as_str().unwrap_or("$default");
             let target = step.text("Target");
@@ -185,14 +186,19 @@ impl ManagedOverrides {
             ("Route", &ROUTE, text(&route["routeId"]), route_defaults),
             ("Stage", &STAGE_V2, "$default".to_owned(), json!({"StageName": "$default", "AutoDeploy": true})),
         ];
-        for (part, row, id, mut properties) in parts {
+        for (part, row, id, mut defaults) in parts {
             if physical.state[row.name]["fields"].is_null() && overrides[part].is_null() {
                 continue;
             }
-            properties["ApiId"] = json!(api_id);
-            entries(&overrides[part]).for_each(|(name, value)| properties[name] = value.clone());
-            let step = Step::new(row, step.context, properties, physical);
-            Step { old: Some(Value::Null), id: id.clone(), ..step }.merge_into(&[&api_id, &id], physical).await?;
+            defaults["ApiId"] = json!(api_id);
+            let with = |overrides: &Value| {
+                let mut properties = defaults.clone();
+                entries(&overrides[part]).for_each(|(name, value)| properties[name] = value.clone());
+                Step { id: id.clone(), ..Step::new(row, step.context, properties, physical) }
+            };
+            let previous = step.old.as_ref().map(with);
+            let new = Step { old: Some(Value::Null), ..with(overrides) };
+            new.merge_into(&[&api_id, &id], previous, physical).await?;
         }
         Ok(())
     }

@@ -42,7 +42,7 @@ pub(super) const ROWS: &[Row] = &[
             "UpdateFunctionConfiguration UpdateFunctionCode DeleteFunctionConcurrency TagResource UntagResource",
         ),
         // AWS, "AWS::Lambda::Function Code": only another key or version updates the code.
-        applied_on_change: &[("Code", "code")],
+        applied_on_change: &[("Code", "code"), ("Layers", "layers")],
         delete: "DeleteFunction",
         reference: "{/FunctionName}",
         attributes: &[("Arn", "{/FunctionArn}")],
@@ -97,7 +97,7 @@ pub(super) const ROWS: &[Row] = &[
         replaced_by: "FunctionName Name",
         labels: "FunctionName Name",
         create: "CreateAlias",
-        update: Update::Call("UpdateAlias"),
+        update: Update::Changes("UpdateAlias"),
         delete: "DeleteAlias",
         reference: "{/AliasArn}",
         attributes: &[("AliasArn", "{/AliasArn}")],

@@ -1,20 +1,23 @@
-//! Updates a resource by building its document again, and merging that into the stored one.
+//! Updates a resource by building its document from the previous and the new properties, and applying the difference to the stored one.
 //!
-//! The state of a resource records the fields that its properties have set. An update removes those and sets the new ones, in one change.
-//! A property that leaves the template thus returns to its default, and other fields remain: a function's aliases, a stage's web ACL.
-//! So do Sluice's own settings inside a replaced field.
+//! A property that leaves the template thus returns to its default. Fields that the update does not change remain, whoever has set them:
+//! a function's aliases, a stage's web ACL, a lowered rate limit. So do Sluice's own settings inside a replaced field.
+
+pub(super) mod fields;
 
 use prost::Message as _;
-use serde_json::{Map, Value, json};
+use serde_json::{Value, json};
 use sluice_model::{Digest, match_document};
 use sluice_proto::{
     admin::{GetRequest, Put},
     model::{Document, Kind, Ref, document},
 };
 
+use self::fields::{Fields, apply_difference, has_other_type, outline, unknown_values};
 use super::{
     row::Update,
-    shape::{entries, items, text},
+    shape::{items, text},
+    stage_traffic::TRAFFIC_FIELDS,
     step::{ATTEMPTS_MAX, Result, Step, contention, find_operation},
 };
 use crate::{
@@ -22,60 +25,17 @@ use crate::{
     stacks::resource_type::{Physical, StepError},
 };
 
-/// Lists and maps to which other resources and clients add entries too.
-const SHARED: [&str; 7] = [
-    "tags",
-    "inlinePolicies",
-    "attachedPolicies",
-    "awsManagedPolicies",
-    "binaryMediaTypes",
-    "endpointConfiguration",
-    "lambdaSettings",
-];
-/// Fields that retain their first value.
-const FIXED: [&str; 5] = ["id", "signingSecret", "network", "acme", "region"];
-
 /// Records the key of a document and the fields that it sets.
 pub(super) fn record(state: &mut Value, reference: &Ref, put: &Put) {
-    let outline = |(name, value): (String, Value)| {
-        let value = match value {
-            _ if !SHARED.contains(&name.as_str()) => Value::Null,
-            Value::Object(map) => map.into_iter().map(|(key, _)| key).collect(),
-            list => list,
-        };
-        (name, value)
-    };
     state["key"] = json!(reference.ids);
-    state["fields"] = fields(put.document.as_ref()).into_iter().map(outline).collect();
+    state["fields"] = outline(fields(put.document.as_ref()));
 }
 
-fn fields(document: Option<&Document>) -> Map<String, Value> {
+fn fields(document: Option<&Document>) -> Fields {
     match document.and_then(|document| document.kind.as_ref()).map(|kind| match_document!(kind, inner => json!(inner)))
     {
         Some(Value::Object(fields)) => fields,
-        _ => Map::new(),
-    }
-}
-
-pub(super) fn merge_fields(stored: &mut Map<String, Value>, recorded: &Value, desired: Map<String, Value>) {
-    for (name, own) in entries(recorded).filter(|(name, _)| !FIXED.contains(&name.as_str())) {
-        match (stored.get_mut(name), own) {
-            (Some(Value::Array(list)), Value::Array(own)) => list.retain(|item| !own.contains(item)),
-            (Some(Value::Object(map)), Value::Array(own)) => map.retain(|key, _| !own.contains(&json!(key))),
-            _ => drop(stored.remove(name)),
-        }
-    }
-    for (name, value) in desired {
-        let is_shared = SHARED.contains(&name.as_str());
-        match (stored.get_mut(&name), value) {
-            (Some(_), _) if FIXED.contains(&name.as_str()) => {}
-            (Some(Value::Object(map)), Value::Object(added)) if is_shared => map.extend(added),
-            (Some(Value::Array(list)), Value::Array(added)) if is_shared => {
-                list.retain(|item| !added.contains(item));
-                list.extend(added);
-            }
-            (_, value) => drop(stored.insert(name, value)),
-        }
+        _ => Fields::new(),
     }
 }
 
@@ -88,14 +48,24 @@ fn tag_keys(properties: &Value) -> Vec<String> {
 }
 
 impl Step<'_> {
-    /// Applies the properties to a document that another resource has created.
-    pub(super) async fn merge_into(&self, key: &[&str], physical: &mut Physical) -> Result<()> {
+    /// Like [`Self::merge_from`], for a document that another resource has created.
+    pub(super) async fn merge_into(
+        &self,
+        key: &[&str],
+        previous: Option<Step<'_>>,
+        physical: &mut Physical,
+    ) -> Result<()> {
         physical.state[self.row.name]["key"] = json!(key);
-        self.merge(physical).await
+        self.merge_from(previous, physical).await
     }
 
-    /// Applies the properties to the resource's document.
+    /// Applies the changed properties to the resource's document.
     pub(super) async fn merge(&self, physical: &mut Physical) -> Result<()> {
+        self.merge_from(self.previous(), physical).await
+    }
+
+    /// Applies the differences from the properties of `previous`. Without it, all properties are applied.
+    pub(super) async fn merge_from(&self, previous: Option<Step<'_>>, physical: &mut Physical) -> Result<()> {
         let state = &physical.state[self.row.name];
         let updater = self.authorize_update()?;
         let reference =
@@ -107,6 +77,15 @@ impl Step<'_> {
         let Some((_, desired)) = written.iter().find(|(other, _)| *other == reference) else {
             return Err(StepError::new("This change needs a new resource; give it another logical ID"));
         };
+        let mut new = fields(desired.document.as_ref());
+        let mut unknown = unknown_values(&state["fields"], &new);
+        let mut old = unknown.clone();
+        if let Some(previous) = previous {
+            Box::pin(self.fill_in_values(&mut old, previous, &reference)).await?;
+        }
+        for fields in [&mut unknown, &mut old, &mut new] {
+            fields.retain(|name, _| !draft.retains(name));
+        }
         let mut updated = physical.clone();
         record(&mut updated.state[self.row.name], &reference, desired);
         for _ in 0..ATTEMPTS_MAX {
@@ -121,11 +100,9 @@ impl Step<'_> {
             }
 
             let mut merged = fields(Some(&document));
-            let mut recorded = state["fields"].as_object().cloned().unwrap_or_default();
-            let mut changes = fields(desired.document.as_ref());
-            recorded.retain(|name, _| !draft.retains(name));
-            changes.retain(|name, _| !draft.retains(name));
-            merge_fields(&mut merged, &recorded.into(), changes);
+            // The changed properties would not fit another type, so all of them are applied.
+            let base = if has_other_type(&merged, &old) { &unknown } else { &old };
+            apply_difference(&mut merged, base, &new);
             let mut removed = RemovedSettings::default();
             if let Some(kind) = &mut document.kind {
                 let before = kind.clone();
@@ -156,6 +133,37 @@ impl Step<'_> {
             }
         }
         Err(contention())
+    }
+
+    /// Gives the fields in `old` the values that result from the properties of `previous`. It adds no field, because an earlier release
+    /// may have ignored a property.
+    async fn fill_in_values(&self, old: &mut Fields, mut previous: Step<'_>, reference: &Ref) -> Result<()> {
+        // The previous code or layers may be gone, so the new ones stand in for them.
+        let mut unknown = Vec::new();
+        for (property, field) in self.row.applied_on_change {
+            unknown.push(*field);
+            if let Some(member) = previous.members.get_mut(property) {
+                member.clone_from(&self.members[property]);
+            }
+        }
+        if reference.kind() == Kind::Stage {
+            unknown.extend(TRAFFIC_FIELDS);
+        }
+        let draft = Draft::replacing(reference.clone(), unknown);
+        if let Err(error) = previous.draft(&draft, &previous.creation()).await {
+            if error.is_transient() {
+                return Err(error);
+            }
+            let warning = "Warning: the unchanged properties are applied too, because the previous ones cannot be read";
+            return Ok(self.context.report(&format!("{warning}: {}", error.message)).await?);
+        }
+        let puts = draft.puts();
+        let put = puts.iter().find(|(other, _)| other == reference);
+        let mut known = fields(put.and_then(|(_, put)| put.document.as_ref()));
+        known.retain(|name, _| old.contains_key(name) && !draft.retains(name));
+        old.retain(|name, _| draft.retains(name));
+        old.extend(known);
+        Ok(())
     }
 
     /// Returns the fields that an update leaves as they are, because their properties have not changed.

@@ -112,7 +112,7 @@ mod tests {
         for row in rows() {
             let update = match row.update {
                 Update::Other => "",
-                Update::Merge(names) | Update::Call(names) | Update::Patch(names, _) => names,
+                Update::Merge(names) | Update::Call(names) | Update::Changes(names) | Update::Patch(names, _) => names,
             };
             for name in [row.create, update, row.delete, row.read].join(" ").split_whitespace() {
                 step::find_operation(row, name).unwrap();

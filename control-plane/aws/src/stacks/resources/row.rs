@@ -60,7 +60,9 @@ pub(super) enum Update {
     Merge(&'static str),
     /// An operation gets all members, with blank values for missing properties.
     Call(&'static str),
-    /// An operation gets a patch for each of these members.
+    /// Like `Call`, but only with the members that have changed.
+    Changes(&'static str),
+    /// An operation gets a patch for each of these members that has changed.
     Patch(&'static str, &'static str),
 }
 
@@ -104,9 +106,12 @@ pub(super) trait Lifecycle: Send + Sync {
             Update::Other => return Ok(()),
             Update::Merge(_) => return step.merge(physical).await,
             Update::Call(operation) => step.request_with_blanks(operation),
-            Update::Patch(operation, members) => step
-                .request(operation)
-                .patches(members.split(' ').map(|member| (format!("/{member}"), &step.members[member]))),
+            Update::Changes(operation) => step.bare_request(operation).members(&step.changed_members()),
+            Update::Patch(operation, members) => {
+                let previous = step.previous().map(|previous| previous.members).unwrap_or_default();
+                let changed = members.split(' ').filter(|member| previous[member] != step.members[member]);
+                step.request(operation).patches(changed.map(|member| (format!("/{member}"), &step.members[member])))
+            }
         };
         step.call(request).await.map(drop)
     }

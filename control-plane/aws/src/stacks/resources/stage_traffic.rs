@@ -10,6 +10,8 @@ use super::{shape::entries, step::Step};
 
 /// The key in a resource's state for what the stage served before the last update.
 const SERVED: &str = "served";
+/// A merge always sets these fields to the template's values, from which [`Step::retain_traffic`] then selects.
+pub(super) const TRAFFIC_FIELDS: [&str; 4] = ["deploymentId", "autoDeploy", "variables", "canarySettings"];
 /// The names of the variables' property in REST stages and other stages.
 const VARIABLES: [&str; 2] = ["Variables", "StageVariables"];
 

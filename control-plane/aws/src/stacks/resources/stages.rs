@@ -175,23 +175,25 @@ impl Lifecycle for Deployment {
     async fn complete(&self, step: &Step<'_>, physical: &mut Physical) -> Result<()> {
         let api_id = step.text("RestApiId");
         let name = step.text("StageName");
-        let mut properties = step.properties["StageDescription"].clone();
-        if name.is_empty() || (!properties.is_object() && !step.has_changed("StageDescription")) {
+        let description = &step.properties["StageDescription"];
+        if name.is_empty() || (!description.is_object() && !step.has_changed("StageDescription")) {
             return Ok(());
         }
-        let defaults: Value = METHOD_DEFAULTS.split(' ').map(|name| (name, properties[name].take())).collect();
-        properties["MethodSettings"] =
-            [&defaults].into_iter().chain(items(&properties["MethodSettings"])).cloned().collect();
-        properties["DeploymentId"] = Self::stage(step).await?["deploymentId"].take();
-        properties["RestApiId"] = json!(api_id);
-        properties["StageName"] = json!(name);
-        let mut old = json!(step.old.as_ref().map(|old| &old["StageDescription"]));
-        if step.old.is_some() {
-            // An update in place does not move the stage.
-            old["DeploymentId"] = properties["DeploymentId"].clone();
-        }
-        let stage = Step { old: Some(old), ..Step::new(&STAGE, step.context, properties, physical) };
-        stage.merge_into(&[&api_id, &name], physical).await
+        // An update in place does not move the stage.
+        let deployment_id = Self::stage(step).await?["deploymentId"].take();
+        let stage_properties = |description: &Value| {
+            let mut properties = description.clone();
+            let defaults: Value = METHOD_DEFAULTS.split(' ').map(|name| (name, properties[name].take())).collect();
+            properties["MethodSettings"] =
+                [&defaults].into_iter().chain(items(&properties["MethodSettings"])).cloned().collect();
+            properties["DeploymentId"] = deployment_id.clone();
+            properties["RestApiId"] = json!(api_id);
+            properties["StageName"] = json!(name);
+            properties
+        };
+        let old = json!(step.old.as_ref().map(|old| stage_properties(&old["StageDescription"])));
+        let stage = Step { old: Some(old), ..Step::new(&STAGE, step.context, stage_properties(description), physical) };
+        stage.merge_into(&[&api_id, &name], stage.previous(), physical).await
     }
 
     async fn update(&self, step: &Step<'_>, physical: &mut Physical) -> Result<()> {

@@ -85,6 +85,13 @@ impl<'a> Step<'a> {
         step
     }
 
+    /// Returns the step with the properties from before an update.
+    pub(super) fn previous(&self) -> Option<Self> {
+        let old = self.old.clone().filter(Value::is_object)?;
+        let physical = Physical { id: self.id.clone(), attributes: self.attributes.clone(), state: Value::Null };
+        Some(Self::new(self.row, self.context, old, &physical))
+    }
+
     /// Returns a property or an attribute as text; empty if it is missing.
     pub(super) fn text(&self, name: &str) -> String {
         self.properties.get(name).or(self.attributes.get(name)).map(text).unwrap_or_default()
@@ -112,9 +119,21 @@ impl<'a> Step<'a> {
     }
 
     pub(super) fn request_with_blanks(&self, operation: &'static str) -> Request {
+        self.bare_request(operation).members(&self.members_with_blanks())
+    }
+
+    fn members_with_blanks(&self) -> Value {
         let mut members = self.members.clone();
         self.row.shape.add_blanks(&mut members, self.row.case());
-        self.bare_request(operation).members(&members)
+        members
+    }
+
+    /// Returns the members that an update changes, with blank values for the removed ones.
+    pub(super) fn changed_members(&self) -> Value {
+        let previous = self.previous().map(|previous| previous.members_with_blanks()).unwrap_or_default();
+        let members = self.members_with_blanks();
+        let changed = entries(&members).filter(|(name, value)| previous[name] != **value);
+        changed.map(|(name, value)| (name.clone(), value.clone())).collect()
     }
 
     /// Returns the requests that create the resource.

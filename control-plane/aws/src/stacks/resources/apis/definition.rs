@@ -10,7 +10,7 @@ use crate::stacks::{
     errors::invalid,
     resource_type::{Physical, StepError},
     resources::{
-        merge::merge_fields,
+        merge::fields::{Fields, apply_difference},
         shape::{entries, text},
         step::{Request, Result, Step},
     },
@@ -71,7 +71,7 @@ pub(super) async fn restore_removed_settings(step: &Step<'_>) -> Result<()> {
     }
     let restore = |api: &mut RestApi| {
         let Value::Object(mut fields) = json!(api) else { return Ok(()) };
-        merge_fields(&mut fields, &Value::Null, settings.clone());
+        apply_difference(&mut fields, &Fields::new(), &settings);
         *api = serde_json::from_value(fields.into()).map_err(|error| invalid(error.to_string()))?;
         Ok(())
     };

@@ -102,7 +102,7 @@ impl Lifecycle for Alias {
     }
 
     async fn update(&self, step: &Step<'_>, _: &mut Physical) -> Result<()> {
-        let update = step.request_with_blanks("UpdateAlias");
+        let update = step.bare_request("UpdateAlias").members(&step.changed_members());
         let provisioning = provisioning(step);
         if provisioning.is_empty() {
             return step.call(update).await.map(drop);
