@@ -1,5 +1,7 @@
 """An operation changes only what its template changes, and a rollback removes only what the operation added."""
 
+import json
+
 import pytest
 from harness import eventually
 from stack_support import Stack, failing, function, log_group, mock_api, ref, resource
@@ -67,6 +69,40 @@ def test_an_update_and_its_rollback_leave_outside_changes_to_other_properties(cl
     alias = functions.get_alias(FunctionName=ids["Worker"], Name="live")
     assert (alias["Description"], alias["FunctionVersion"]) == (text, "1")
     assert "Warning: the unchanged" not in stack.reasons()
+
+
+def policy_for(address):
+    condition = {"IpAddress": {"aws:SourceIp": address}}
+    return {"Version": "2012-10-17", "Statement": [{"Effect": "Allow", "Principal": "*", "Action": "execute-api:Invoke", "Resource": "*", "Condition": condition}]}
+
+
+@pytest.mark.parametrize("next_key", ["first", "second"])
+def test_a_policy_leaves_with_its_definition_even_if_that_file_is_gone(cluster, apigateway, stack, next_key):
+    s3 = cluster.client("s3")
+    bucket = Stack(stack.client).create({"ServerlessDeploymentBucket": resource("S3::Bucket")}).ids()["ServerlessDeploymentBucket"]
+
+    def upload(key, **members):
+        tag = s3.put_object(Bucket=bucket, Key=key, Body=json.dumps(http_body(paths={}, **members)))["ETag"]
+        return {"Api": resource("ApiGateway::RestApi", BodyS3Location={"Bucket": bucket, "Key": key, "ETag": tag})}
+
+    api_id = stack.create(upload("first", **{"x-amazon-apigateway-policy": policy_for("192.0.2.1")})).ids()["Api"]
+    assert "192.0.2.1" in apigateway.get_rest_api(restApiId=api_id)["policy"]
+    s3.delete_object(Bucket=bucket, Key="first")
+    stack.update(upload(next_key))
+    assert not apigateway.get_rest_api(restApiId=api_id).get("policy")
+
+
+def test_a_new_body_leaves_a_policy_and_an_endpoint_that_were_restricted_outside(apigateway, stack):
+    def template(text):
+        body = http_body(paths={}, info={"title": text, "version": "1"})
+        return {"Api": resource("ApiGateway::RestApi", Body=body, Policy=policy_for("192.0.2.1"), DisableExecuteApiEndpoint=False)}
+
+    api_id = stack.create(template("one")).ids()["Api"]
+    values = {"/policy": json.dumps(policy_for("192.0.2.2")), "/disableExecuteApiEndpoint": "true"}
+    apigateway.update_rest_api(restApiId=api_id, patchOperations=[{"op": "replace", "path": path, "value": value} for path, value in values.items()])
+    stack.update(template("two"))
+    api = apigateway.get_rest_api(restApiId=api_id)
+    assert api["name"] == "two" and "192.0.2.2" in api["policy"] and api["disableExecuteApiEndpoint"]
 
 
 def test_removing_a_property_of_an_http_api_leaves_separate_routes(cluster, stack):

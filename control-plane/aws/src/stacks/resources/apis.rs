@@ -5,7 +5,7 @@ mod definition;
 use serde_json::{Value, json};
 use sluice_proto::model::Kind;
 
-use self::definition::{import_request, reopen_http_endpoint, restore_removed_settings};
+use self::definition::{Defined, import, reopen_http_endpoint, restore_removed_settings};
 use super::{
     http_routes::{INTEGRATION, ROUTE},
     row::{Lifecycle, ROW, Row, Update},
@@ -130,8 +130,8 @@ impl Lifecycle for Api {
         if !has_definition(step) {
             return Ok(());
         }
-        let imported = step.import(import_request(step).await?).await?;
-        with_default_name(step, &imported["name"]).merge_from(None, physical).await
+        // The import has overwritten the API's settings, so all properties are applied again.
+        import(step, physical).await?.merge_from(None, physical).await
     }
 
     async fn update(&self, step: &Step<'_>, physical: &mut Physical) -> Result<()> {
@@ -153,8 +153,9 @@ impl Lifecycle for Api {
             return Ok(());
         }
         if IMPORT_PROPERTIES.iter().any(|name| step.has_changed(name)) {
+            let defined_before = Defined::recorded(physical);
             self.complete(step, physical).await?;
-            reopen_http_endpoint(step).await
+            reopen_http_endpoint(step, defined_before).await
         } else {
             // An import would also delete the routes that other resources declare.
             restore_removed_settings(step).await

@@ -1,11 +1,13 @@
 //! Applies an API's OpenAPI definition.
 
 use bytes::Bytes;
+use serde::{Deserialize, Serialize};
 use serde_json::{Map, Value, json};
-use sluice_model::protocol::Protocol;
+use sluice_model::{level, protocol::Protocol};
 use sluice_openapi::{Imported, Options, source::Parameters};
 use sluice_proto::model::RestApi;
 
+use super::with_default_name;
 use crate::stacks::{
     errors::invalid,
     resource_type::{Physical, StepError},
@@ -21,6 +23,39 @@ const DEFINITION_BYTES_MAX: usize = 6 << 20;
 const POLICY_EXTENSION: &str = "x-amazon-apigateway-policy";
 const ENDPOINT_EXTENSION: &str = "x-amazon-apigateway-endpoint-configuration";
 const DISABLE_ENDPOINT: &str = "disableExecuteApiEndpoint";
+/// Level 6. The key of [`Defined`] in an API's state.
+const DEFINED: &str = "defined";
+
+/// The restrictions that an imported definition has set. Its file may be deleted or overwritten before the next import.
+#[derive(Clone, Copy, Default, Serialize, Deserialize)]
+pub(super) struct Defined {
+    has_policy: bool,
+    disables_endpoint: bool,
+}
+
+impl Defined {
+    pub(super) fn recorded(physical: &Physical) -> Option<Self> {
+        serde_json::from_value(physical.state[DEFINED].clone()).ok()
+    }
+
+    async fn read(step: &Step<'_>) -> Result<Self> {
+        let bytes = read_definition(step).await?;
+        let definition = sluice_model::text::decode(&bytes).unwrap_or_default();
+        let disables_endpoint = definition.contains(DISABLE_ENDPOINT)
+            && defined_settings(step).await?.is_some_and(|api| api.disable_execute_api_endpoint());
+        Ok(Self { has_policy: definition.contains(POLICY_EXTENSION), disables_endpoint })
+    }
+
+    /// Returns the restrictions of the definition from before the update, or `None` if they are unknown.
+    async fn previous(step: &Step<'_>, recorded: Option<Self>) -> Option<Self> {
+        // The record is older than the file if an update has failed just after its import.
+        let from_file = Self::read(&previous_step(step)).await.ok();
+        recorded.into_iter().chain(from_file).reduce(|first, second| Self {
+            has_policy: first.has_policy || second.has_policy,
+            disables_endpoint: first.disables_endpoint || second.disables_endpoint,
+        })
+    }
+}
 
 async fn read_definition(step: &Step<'_>) -> Result<Bytes> {
     let Some(location) = step.members.get("bodyS3Location") else { return Ok(Bytes::from(step.text("Body"))) };
@@ -32,12 +67,6 @@ async fn read_definition(step: &Step<'_>) -> Result<Bytes> {
 /// Returns the step with the properties from before the update.
 fn previous_step<'a>(step: &Step<'a>) -> Step<'a> {
     Step::new(step.row, step.context, step.old.clone().unwrap_or_else(|| json!({})), &Physical::default())
-}
-
-/// Returns the text of the definition from before the update, which is empty if it has expired.
-async fn previous_definition(step: &Step<'_>) -> String {
-    let bytes = read_definition(&previous_step(step)).await.unwrap_or_default();
-    sluice_model::text::decode(&bytes).unwrap_or_default().into_owned()
 }
 
 fn is_http(step: &Step<'_>) -> bool {
@@ -80,17 +109,13 @@ pub(super) async fn restore_removed_settings(step: &Step<'_>) -> Result<()> {
 }
 
 /// Enables an HTTP API's default endpoint if only its previous definition disabled it. An import leaves that setting as it is.
-pub(super) async fn reopen_http_endpoint(step: &Step<'_>) -> Result<()> {
+pub(super) async fn reopen_http_endpoint(step: &Step<'_>, recorded: Option<Defined>) -> Result<()> {
     if !is_http(step) || !step.members[DISABLE_ENDPOINT].is_null() {
         return Ok(());
     }
     let is_disabled = step.call(step.bare_request(step.row.read)).await?[DISABLE_ENDPOINT] == true;
     if is_disabled
-        && defined_settings(&previous_step(step))
-            .await
-            .ok()
-            .flatten()
-            .is_some_and(|api| api.disable_execute_api_endpoint())
+        && Defined::previous(step, recorded).await.is_some_and(|previous| previous.disables_endpoint)
         && defined_settings(step).await?.is_some_and(|api| api.disable_execute_api_endpoint.is_none())
     {
         step.call(step.bare_request("UpdateApi").members(&json!({DISABLE_ENDPOINT: false}))).await?;
@@ -99,14 +124,14 @@ pub(super) async fn reopen_http_endpoint(step: &Step<'_>) -> Result<()> {
 }
 
 /// The restrictions that an import would remove from a REST API, unless its definition repeats them.
-#[derive(Default)]
+#[derive(Clone, Default)]
 struct Restrictions {
     policy: Option<Value>,
     disables_endpoint: bool,
 }
 
 /// Returns the API's restrictions that did not come from its previous definition.
-async fn restrictions_to_retain(step: &Step<'_>) -> Result<Restrictions> {
+async fn restrictions_to_retain(step: &Step<'_>, recorded: Option<Defined>) -> Result<Restrictions> {
     if step.old.is_none() {
         return Ok(Restrictions::default());
     }
@@ -118,10 +143,16 @@ async fn restrictions_to_retain(step: &Step<'_>) -> Result<Restrictions> {
         disables_endpoint: api[DISABLE_ENDPOINT] == true,
     };
     if found.policy.is_some() || found.disables_endpoint {
-        // If the previous definition has expired, the safe assumption is that it set neither.
-        let previous = previous_definition(step).await;
-        found.policy.take_if(|_| previous.contains(POLICY_EXTENSION));
-        found.disables_endpoint &= !previous.contains(DISABLE_ENDPOINT);
+        // Without a record or the file, the safe assumption is that the definition set neither.
+        let previous = Defined::previous(step, recorded).await;
+        if previous.is_none() && !is_http(step) {
+            let warning = "Warning: the previous definition is gone, so the API retains its resource policy and a disabled \
+                           endpoint unless the new one sets them. To remove them, use update-rest-api.";
+            step.context.report(warning).await?;
+        }
+        let previous = previous.unwrap_or_default();
+        found.policy.take_if(|_| previous.has_policy);
+        found.disables_endpoint &= !previous.disables_endpoint;
     }
     Ok(found)
 }
@@ -138,7 +169,29 @@ fn add_restrictions(definition: &mut Map<String, Value>, retained: Restrictions)
     }
 }
 
-pub(super) async fn import_request(step: &Step<'_>) -> Result<Request> {
+/// Imports the definition. Returns the step whose properties must then be applied again.
+pub(super) async fn import<'a>(step: &Step<'a>, physical: &mut Physical) -> Result<Step<'a>> {
+    let defined = Defined::read(step).await?;
+    let retained = restrictions_to_retain(step, Defined::recorded(physical)).await?;
+    let imported = step.import(import_request(step, retained.clone()).await?).await?;
+    if step.context.has_level(level::SIXTH) {
+        physical.state[DEFINED] = json!(defined);
+    }
+    let mut step = with_default_name(step, &imported["name"]);
+    // A changed property is applied before the import, so a restriction that differs from its property comes from outside the stack.
+    if let Some(policy) = retained.policy
+        && !defined.has_policy
+        && !step.members["policy"].is_null()
+    {
+        step.members["policy"] = policy.to_string().into();
+    }
+    if retained.disables_endpoint && !defined.disables_endpoint && step.members[DISABLE_ENDPOINT] == false {
+        step.members[DISABLE_ENDPOINT] = true.into();
+    }
+    Ok(step)
+}
+
+async fn import_request(step: &Step<'_>, mut restrictions: Restrictions) -> Result<Request> {
     let mut body = read_definition(step).await?;
     let decode = |body: &Bytes| match sluice_model::text::decode(body) {
         Ok(text) => Ok(text.into_owned()),
@@ -151,7 +204,6 @@ pub(super) async fn import_request(step: &Step<'_>) -> Result<Request> {
         request.query.extend(step.members.get("basePath").map(|mode| ("basepath".to_owned(), text(mode))));
         return Ok(request);
     }
-    let mut restrictions = restrictions_to_retain(step).await?;
     if restrictions.disables_endpoint && decode(&body)?.contains(DISABLE_ENDPOINT) {
         // The new definition has its own value.
         restrictions.disables_endpoint = false;
