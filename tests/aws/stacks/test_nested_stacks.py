@@ -511,3 +511,20 @@ def test_the_cdk_deploys_and_compares_nested_stacks(tmp_path, addon_env):
         expect_message(url, "Updated")
         project.run(*project.delete)
         assert cluster.client("lambda").list_functions()["Functions"] == []
+
+
+@pytest.mark.slow
+def test_a_rollback_leaves_the_earlier_events_of_a_childs_log_group(cluster, templates):
+    parent = templates.stack()
+    resources = {"Function": function("one", FunctionName=parent.name)}
+    group = f"/aws/lambda/{parent.name}"
+    parent.create(resources)
+    cluster.client("lambda").invoke(FunctionName=parent.name)
+
+    def has_events():
+        assert cluster.client("logs").filter_log_events(logGroupName=group)["events"]
+
+    eventually(has_events)
+    child = templates.child({"Inner": templates.child({"Group": log_group(group)})})
+    parent.update(resources | {"Child": child, "Bad": failing("Child")}, "UPDATE_ROLLBACK_COMPLETE")
+    has_events()

@@ -281,7 +281,8 @@ impl Context {
 
     /// Returns whether the operation that created the resource has not succeeded, or not yet.
     pub(crate) fn is_creation_unconfirmed(&self) -> bool {
-        self.instance.created_epoch == self.stack.epoch
+        // A nested stack that is complete ends its epoch, but its parent can still undo it.
+        self.instance.created_epoch == self.stack.epoch || self.stack.is_deleted_on_failure()
     }
 
     /// Returns the number that an update of the stack shares with its rollback.

@@ -116,6 +116,11 @@ pub(super) struct Stack {
 }
 
 impl Stack {
+    /// Returns whether the stack is being deleted because its creation, or the parent's operation that created it, has failed.
+    pub(super) fn is_deleted_on_failure(&self) -> bool {
+        self.status == Status::DeleteInProgress && self.operation.on_failure == OnFailure::Delete
+    }
+
     /// Returns whether the stack is running an operation that its parent has started.
     pub(super) fn is_run_by_parent(&self) -> bool {
         self.status.is_running() && self.operation.parent.is_some()

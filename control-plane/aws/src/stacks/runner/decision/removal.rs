@@ -3,7 +3,7 @@
 use std::collections::BTreeSet;
 
 use super::{Instances, order::dependencies_first};
-use crate::stacks::record::{Instance, OnFailure, Retention, Stack, Status};
+use crate::stacks::record::{Instance, Retention, Stack, Status};
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(in crate::stacks::runner) enum Removal {
@@ -55,9 +55,7 @@ pub(in crate::stacks::runner) fn in_teardown(instances: &Instances, stack: &Stac
 
 /// Returns whether the stack deletes resources because the operation that created them has failed.
 pub(in crate::stacks::runner) fn undoes_creation(stack: &Stack) -> bool {
-    let is_deleted_on_failure =
-        stack.status == Status::DeleteInProgress && stack.operation.on_failure == OnFailure::Delete;
-    stack.status.is_rollback() || is_deleted_on_failure
+    stack.status.is_rollback() || stack.is_deleted_on_failure()
 }
 
 /// Returns whether a policy protects an instance whose logical ID leaves the stack. A replaced one has both policies.
@@ -123,6 +121,7 @@ mod tests {
         super::fixtures::{EPOCH, instance, instances, stack},
         *,
     };
+    use crate::stacks::record::OnFailure;
     use crate::stacks::record::Retention::{Delete, Retain, RetainExceptOnCreate};
 
     fn with_policies(id: &str, on_delete: Retention, on_replace: Retention) -> Instance {
