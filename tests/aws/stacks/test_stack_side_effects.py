@@ -145,15 +145,23 @@ def test_an_http_apis_endpoint_follows_its_definition(cluster, stack):
     assert is_disabled()
 
 
-def test_a_failed_automatic_deployment_rolls_back_an_update_and_is_a_warning_of_a_creation(cluster, stack):
+def test_a_failed_automatic_deployment_fails_the_operation(cluster, stack):
     broken = http_api(http_body("http://127.0.0.1:9/{missing}"))
     stack.create(http_api(http_body()) | {"Consumer": function("one")})
     stack.update(broken, "UPDATE_ROLLBACK_COMPLETE")
     assert "Deployment attempt failed" in stack.reasons() and "Consumer" in stack.ids()
+    assert "Deployment attempt failed" in Stack(stack.client).create(broken, "ROLLBACK_COMPLETE").reasons()
 
-    created = Stack(cluster.client("cloudformation")).create(broken)
-    assert "Deployment attempt failed" in created.describe()["StackStatusReason"]
-    assert "StackStatusReason" not in created.update(http_api(http_body())).describe()
+
+def test_an_update_fails_while_its_stage_cannot_deploy_it(cluster, stack):
+    resources = http_api(http_body())
+    api_id = stack.create(resources).ids()["Api"]
+    client = cluster.client("apigatewayv2")
+    integration = {"ApiId": api_id, "IntegrationId": client.get_integrations(ApiId=api_id)["Items"][0]["IntegrationId"]}
+    client.update_integration(**integration, IntegrationUri="http://127.0.0.1:9/{missing}")
+    route = {"Route": resource("ApiGatewayV2::Route", ApiId=ref("Api"), RouteKey="GET /admin", AuthorizationType="AWS_IAM")}
+    assert "Deployment attempt failed" in stack.update(resources | route, "UPDATE_ROLLBACK_COMPLETE").reasons()
+    stack.update(http_api(http_body("http://127.0.0.1:9/new")) | route)
 
 
 def test_a_rollback_leaves_the_events_that_a_log_group_already_had(cluster, stack):

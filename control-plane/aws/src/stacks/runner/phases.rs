@@ -87,8 +87,6 @@ impl Run {
     async fn deploy(&mut self) -> Result<()> {
         let mut evaluation = self.evaluation().await?;
         self.check_conditions(&evaluation)?;
-        // After an interruption, these can include the update's own failures. Those then cause only a warning.
-        let failed_before = self.failed_deployments()?;
         // A stage with `AutoDeploy` would compile its API again for each route, so it waits unless another resource needs it.
         let mut resources: Vec<_> = evaluation.template.resources().iter().collect();
         let needed: BTreeSet<_> =
@@ -96,7 +94,7 @@ impl Run {
         resources.sort_by_key(|instance| {
             instance.resource_type == "AWS::ApiGatewayV2::Stage" && !needed.contains(&instance.logical_id)
         });
-        for resource in resources {
+        for resource in &resources {
             let id = &resource.logical_id;
             self.check_continues()?;
             if self.engine.is_trial {
@@ -123,8 +121,7 @@ impl Run {
         }
         self.check_continues()?;
         let is_new = self.stack.status == Status::CreateInProgress;
-        let new_failure = self.failed_deployments()?.into_iter().find(|(stage, _)| !failed_before.contains_key(stage));
-        if let Some((_, reason)) = new_failure.filter(|_| !is_new) {
+        if let Some(reason) = self.failed_deployment(&resources)? {
             return Err(invalid(reason));
         }
         let outputs = match self.outputs(&evaluation).await {
@@ -180,11 +177,8 @@ impl Run {
 
     /// Returns the warnings of a successful creation or update.
     pub(super) async fn completion_warning(&self) -> Option<String> {
-        let failed_deployment = self.failed_deployments().unwrap_or_default().into_values().next();
         let warnings = self.stale_nodes_warning().await.into_iter().chain(self.stack.version.warning.clone());
-        let warnings = warnings.chain(self.missing_targets());
-        let warnings = warnings.chain(failed_deployment.map(|text| format!("Warning: {text}")));
-        warnings.reduce(|first, second| format!("{first} {second}"))
+        warnings.chain(self.missing_targets()).reduce(|first, second| format!("{first} {second}"))
     }
 
     pub(super) async fn stale_nodes_warning(&self) -> Option<String> {
