@@ -177,6 +177,21 @@ def test_a_secret_stays_secret_through_a_parameter_of_the_stack(outside, stack):
 
 
 @pytest.mark.slow
+@pytest.mark.parametrize("form", ["reference", "parameter"])
+def test_a_secret_stays_secret_through_a_parameter_of_another_stack(outside, stack, form):
+    name = "/" + unique("copy")
+    copy = {"Copy": resource("SSM::Parameter", Name=name, Type="String", Value=ref("Password"))}
+    Stack(stack.client, Parameters=NO_ECHO).create(copy, **password("hush-copied"))
+    value = "{{resolve:ssm:" + name + "}}"
+    if form == "parameter":
+        stack.sections = {"Parameters": {"Read": {"Type": "AWS::SSM::Parameter::Value<String>", "Default": name}}}
+        value = ref("Read")
+    ids = stack.create(database(MasterUserPassword=value)).ids()
+    assert outside.stack_of(ids["Db"]).template.properties["MasterUserPassword"] == "hush-copied"
+    assert "hush" not in str([outside.templates, stack.describe()])
+
+
+@pytest.mark.slow
 def test_moto_applies_a_new_secret(cluster, stack, tmp_path, moto_url):
     use_credential(cluster, tmp_path, moto_url, moto_url)
     stack.sections["Parameters"] = NO_ECHO

@@ -30,6 +30,7 @@ use super::{
     errors::{invalid, rejection, reworded, template_error},
     evaluation::{self, Evaluation, find_type},
     outputs, outside,
+    parameters::SecretParameters,
     preview::Preview,
     record::{
         Change, ChangeAction, Definition, Instance, ParameterValue, Settings, Stack, Version, treatment::Overrides,
@@ -97,6 +98,7 @@ pub(super) async fn plan(admin: &AdminClient, caller: &StackCaller, stack: &Stac
         version.overrides = Some(Overrides::for_root(all, &position.address.stack));
     }
     let stores_gateway = state.0.read(|view| view.level()) >= level::FIFTH;
+    let secret_parameters = SecretParameters::read(&state)?;
     drop(state);
     // A nested stack has its parent's.
     if stores_gateway && version.gateway.is_none() {
@@ -105,7 +107,11 @@ pub(super) async fn plan(admin: &AdminClient, caller: &StackCaller, stack: &Stac
     version.resource_types = allowed_types;
     version.definition = uuid::Uuid::new_v4().to_string();
     version.parameters = parameter_values(&client, &document, &parameters, dialect).await?;
-    version.parameters.iter_mut().for_each(|(name, value)| value.no_echo |= inherited_secrets.contains(name));
+    for (name, parameter) in &mut version.parameters {
+        let reads_secret = |resolved: &str| secret_parameters.secrets_in(&parameter.value, resolved).next().is_some();
+        let is_secret = inherited_secrets.contains(name) || parameter.resolved.as_deref().is_some_and(reads_secret);
+        parameter.no_echo |= is_secret;
+    }
     let secrets = version.secrets();
     let planned = Box::pin(async move {
         let inputs = evaluation::inputs(&document, stack, &version, &account)?;

@@ -17,7 +17,9 @@ use crate::{
         errors::template_error,
         evaluation::{Evaluation, comparison::are_same},
         outputs::addresses::{AddressRewriter, pin_references},
-        outside, plan,
+        outside,
+        parameters::SecretParameters,
+        plan,
         record::{Instance, STACK_TYPE, Settings, Status},
         references::LatestParameters,
         resource_type::StepError,
@@ -86,7 +88,7 @@ impl Run {
         {
             new.settings.resolved.clone_from(&current.settings.resolved);
             new.settings.secrets.extend(current.settings.secrets.iter());
-            self.inherit_parameter_secrets(&mut new.settings);
+            self.inherit_parameter_secrets(&mut new.settings)?;
             return Ok(());
         }
         if self.engine.is_trial {
@@ -100,18 +102,20 @@ impl Run {
                 pin_references(current, &mut new.settings);
             }
         }
-        self.inherit_parameter_secrets(&mut new.settings);
+        self.inherit_parameter_secrets(&mut new.settings)?;
         check_properties(evaluation, resource, new)
     }
 
-    /// Marks the secrets that reach a resource through an `ssm` reference to one of the stack's own parameters.
-    fn inherit_parameter_secrets(&self, settings: &mut Settings) {
-        let parameters = self.instances.all().filter(|instance| instance.resource_type == "AWS::SSM::Parameter");
-        for parameter in parameters {
-            if settings.resolved.keys().any(|text| text.contains(parameter.physical_id())) {
-                settings.secrets.extend(parameter.settings.secrets.iter());
-            }
+    /// Marks the secrets that reach a resource through an `ssm` reference to a parameter of this stack or another.
+    fn inherit_parameter_secrets(&self, settings: &mut Settings) -> Result<()> {
+        if settings.resolved.is_empty() {
+            return Ok(());
         }
+        let parameters = SecretParameters::read(&self.state()?)?;
+        for (reference, value) in &settings.resolved {
+            settings.secrets.extend(parameters.secrets_in(reference, value));
+        }
+        Ok(())
     }
 
     pub(super) fn addresses(&self) -> Result<AddressRewriter> {
