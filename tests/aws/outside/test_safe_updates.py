@@ -134,11 +134,11 @@ def test_a_rollback_returns_to_a_resource_that_the_outside_service_would_replace
 
 @pytest.mark.slow
 @pytest.mark.parametrize("error", [Rejection(403, "AccessDenied"), Rejection(500, "")])
-def test_without_change_sets_the_outside_service_replaces_with_a_warning(outside, stack, error):
+def test_without_change_sets_the_outside_service_retains_what_it_replaces(outside, stack, error):
     outside.before = lambda action: error if "ChangeSet" in action else None
     first = stack.create(database(DBName="a")).ids()["Db"]
     assert f"has replaced {first}" in stack.update(database(DBName="b")).reasons()
-    assert outside.resources == {stack.ids()["Db"]}
+    assert outside.resources == {first, stack.ids()["Db"]}
 
 
 def test_secrets_are_sent_only_as_no_echo_parameters(outside, stack, moto_url):

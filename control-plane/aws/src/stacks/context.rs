@@ -88,6 +88,8 @@ pub(crate) struct Context {
     pub(super) has_reached_service: AtomicBool,
     /// Whether a mapping or another stack names the resource that the step updates.
     pub(super) is_claimed: bool,
+    /// Whether that resource has something that its template cannot create again.
+    pub(super) holds_data: bool,
     step: Arc<StackStep>,
     account: AwsAccount,
     cluster_account: AwsAccount,
@@ -118,6 +120,7 @@ impl Context {
             instance: Box::new(instance.clone()),
             has_reached_service: AtomicBool::new(false),
             is_claimed: false,
+            holds_data: false,
             account: state.account(Some(&stack.region)),
             cluster_account: state.account(None),
             key: state.0.key().clone(),

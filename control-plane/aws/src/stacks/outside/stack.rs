@@ -307,8 +307,11 @@ impl ResourceType for OutsideStack {
         retry::mark_started(context);
         self.record_spelling(physical, old);
         let mut template = template(context, self.respell(Some(physical), properties)).await?;
-        if are_same(old, new) || context.is_claimed {
-            // A repair must not lose data, even at a service that takes a new parameter for a new value.
+        // The outside service would delete a replaced resource at once, although the stack's update can still fail. A repair must not
+        // lose data either, even at a service that takes a new parameter for a new value.
+        let has_data_at_risk = context.holds_data && !change_set::is_deleted_first(context.type_name());
+        let is_retained = has_data_at_risk || are_same(old, new) || context.is_claimed;
+        if is_retained {
             template.retain_on_replacement();
         }
         let former_id = physical.id.clone();
@@ -323,8 +326,11 @@ impl ResourceType for OutsideStack {
         };
         read(context, &stack, new, physical)?;
         if physical.id != former_id {
-            let warning =
-                format!("Warning: the outside service has replaced {former_id}, and a rollback cannot restore it.");
+            let fate =
+                if is_retained { "It was asked to retain it, so map it or delete it there" } else { "It is deleted" };
+            let warning = format!(
+                "Warning: the outside service has replaced {former_id}, and a rollback cannot restore it. {fate}."
+            );
             return Ok(context.report(&warning).await?);
         }
         // A rollback's changes have no effect where those of its update had none.

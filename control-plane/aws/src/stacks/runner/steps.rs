@@ -6,6 +6,7 @@ use sluice_model::ids::id_from_random;
 
 use super::{
     decision::{
+        overrides::holds_data,
         resource::{unfinished_creation, update_calls},
         retention::Claim,
     },
@@ -156,6 +157,7 @@ impl Run {
         let mut context = self.context(instance)?;
         // The outside service may replace the resource by itself.
         context.is_claimed = self.claim(instance)? == Some(Claim::Named);
+        context.holds_data = holds_data(instance);
         let updated =
             limited(type_of(instance)?.update(&context, instance.physical.get_or_insert_default(), old, new)).await;
         context.report_weakened_guards().await?;

@@ -30,7 +30,11 @@ pub(super) fn can_replace(type_name: &str, id: &str, old: &Properties, new: &Pro
         kind.is_some_and(|kind| type_name.ends_with(kind)) && value == id
     });
     let has_change = old.keys().chain(new.keys()).any(|name| name != STACK_SETTINGS && has_changed(name, old, new));
-    has_change && !has_same_name && !DELETE_FIRST.lines().any(|listed| listed == type_name)
+    has_change && !has_same_name && !is_deleted_first(type_name)
+}
+
+pub(super) fn is_deleted_first(type_name: &str) -> bool {
+    DELETE_FIRST.lines().any(|listed| listed == type_name)
 }
 
 /// Returns whether a change set is certain of a replacement.

@@ -17,7 +17,7 @@ const LINKS: [&str; 8] =
     ["Association", "Attachment", "Permission", "Policy", "RecordSet", "RecordSetGroup", "Rule", "Subscription"];
 
 /// Returns whether a resource of this instance's type has something that the template cannot create again.
-pub(super) fn holds_data(instance: &Instance) -> bool {
+pub(in crate::stacks::runner) fn holds_data(instance: &Instance) -> bool {
     let name = declared_type(&instance.resource_type);
     let is_outside = outside::find(name, &instance.logical_id).is_some();
     (is_outside && !LINKS.iter().any(|end| name.ends_with(end))) || OWN_STORES.contains(&name)
