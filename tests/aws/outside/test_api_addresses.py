@@ -201,3 +201,21 @@ def test_the_endpoint_attribute_follows_the_cluster_and_replaces_nothing(tmp_pat
         assert stack.ids() == ids
         assert dev.client("apigateway").get_api_key(apiKey=ids["Key"])["description"] == expected
         assert_unchanged(stack, resources)
+
+
+@pytest.mark.slow
+def test_a_part_of_a_new_address_replaces_no_key(tmp_path):
+    def template(description, **attributes):
+        host = {"Fn::Select": [2, {"Fn::Split": ["/", {"Fn::GetAtt": ["Api", "ApiEndpoint"]}]}]}
+        api = resource("ApiGatewayV2::Api", Name="api", ProtocolType="HTTP", Description=description)
+        return {"Api": api, "Key": resource("ApiGateway::ApiKey", attributes, Name=host)}
+
+    with start_cluster(tmp_path / "dev.log") as dev:
+        stack = Stack(dev.client("cloudformation"))
+        ids = stack.create(template("one")).ids()
+        dev.cli("account", "set", "--execute-api-url", "https://execute-api.localhost")
+        for _ in range(2):
+            assert "the address of Api changes" in stack.update(template("two"), "UPDATE_ROLLBACK_COMPLETE").reasons()
+            assert stack.ids() == ids
+        assert stack.update(template("two", UpdateReplacePolicy="Retain")).ids()["Key"] != ids["Key"]
+        assert dev.client("apigateway").get_api_key(apiKey=ids["Key"])

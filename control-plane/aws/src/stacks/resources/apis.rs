@@ -1,6 +1,7 @@
 //! REST, HTTP and WebSocket APIs, with their OpenAPI definitions.
 
 mod definition;
+pub(in crate::stacks) mod endpoint;
 
 use serde_json::{Value, json};
 use sluice_proto::model::Kind;

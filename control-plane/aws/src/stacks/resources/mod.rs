@@ -2,7 +2,7 @@
 //!
 //! The property names, replacement rules and attributes follow CloudFormation's published resource schemas.
 
-mod apis;
+pub(super) mod apis;
 mod bootstrap;
 pub(super) mod custom;
 #[cfg(test)]

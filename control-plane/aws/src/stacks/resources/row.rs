@@ -5,6 +5,7 @@ use sluice_plan::document::resource_kind::KindLayout;
 use sluice_proto::{model::Kind, raft::Table};
 
 use super::{
+    apis::endpoint,
     shape::{Case, Problems, Shape},
     step::{Request, Result, Step, unless_missing},
 };
@@ -207,8 +208,13 @@ impl ResourceType for Row {
         new: &Properties,
     ) -> Result<()> {
         let step = Step { old: Some(json!(old)), ..Step::new(self, context, json!(new), physical) };
+        let former_endpoint = endpoint::current(physical);
         self.lifecycle.update(&step, physical).await?;
-        step.read_attributes(physical).await
+        step.read_attributes(physical).await?;
+        if let Some(former) = former_endpoint {
+            endpoint::track(context, physical, former);
+        }
+        Ok(())
     }
 
     async fn delete(&self, context: &Context, physical: &Physical, properties: &Properties) -> Result<()> {

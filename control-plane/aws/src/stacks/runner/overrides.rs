@@ -1,5 +1,7 @@
 //! Applies the decisions about skips and mappings to the whole tree of a stack, and to the other stacks of the cluster.
 
+use sluice_plan::links::address::{self, Form};
+
 use super::{
     decision::{
         Instances, indirect, overrides,
@@ -8,12 +10,13 @@ use super::{
     run::Run,
 };
 use crate::{
-    error::Result,
+    error::{OperationError, Result},
     stacks::{
         errors::invalid,
         evaluation::Evaluation,
         outside,
         record::{Instance, Settings, Stack, Status, treatment::SKIPPED_ARN},
+        resources::apis::endpoint,
     },
 };
 
@@ -30,6 +33,20 @@ impl Run {
                      the template is the cause, deploy the two changes separately",
                     instance.physical_id()
                 )));
+            }
+            let has_moved =
+                |api: &&Instance| api.physical.iter().any(|physical| endpoint::has_moved(physical, stack.epoch));
+            if let Some(api) = instances.all().find(has_moved) {
+                return Err(moved_address(&api.logical_id, instance, verb));
+            }
+            // The outputs of a nested stack have the new addresses at once.
+            let former_gateway = stack.previous.as_ref().and_then(|previous| previous.gateway.as_ref());
+            let has_new_gateway = former_gateway.is_some_and(|former| stack.version.gateway.as_ref() != Some(former));
+            if has_new_gateway
+                && stack.parent_id.is_some()
+                && stack.outputs.iter().any(|output| has_cluster_address(&output.value))
+            {
+                return Err(moved_address(&format!("an API of {}", stack.name), instance, verb));
             }
         }
         self.check_indirect_loss(instance, target, verb)
@@ -52,6 +69,9 @@ impl Run {
         }
         if outdated.is_empty() {
             return Ok(());
+        }
+        if outdated.iter().copied().any(has_cluster_address) {
+            return Err(moved_address("an API in a parameter or another stack's output", instance, verb));
         }
         let ends_skip = outdated.iter().any(|value| value.contains(SKIPPED_ARN));
         if !ends_skip && !self.state()?.stacks()?.iter().any(indirect::has_mapping) {
@@ -120,4 +140,17 @@ impl Run {
         }
         Ok(tree)
     }
+}
+
+fn has_cluster_address(text: &str) -> bool {
+    address::find(text).iter().any(|found| found.form != Form::Aws)
+}
+
+fn moved_address(api: &str, instance: &Instance, verb: &str) -> OperationError {
+    invalid(format!(
+        "This update would {verb} {}, while the address of {api} changes. Restore the account's executeApiUrl. To proceed instead, \
+         set UpdateReplacePolicy: Retain for a replacement, or give {} a new logical ID, which deletes it",
+        instance.physical_id(),
+        instance.logical_id
+    ))
 }

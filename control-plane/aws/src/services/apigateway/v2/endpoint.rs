@@ -14,7 +14,7 @@ use crate::{client::AdminClient, error::Result};
 const DEFAULT_ADDRESS: &str = "127.0.0.1:8080";
 
 /// How clients reach the data nodes. Stacks store it.
-#[derive(Debug, Clone, Serialize, Deserialize)]
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub(crate) enum Gateway {
     /// The account's `executeApiUrl`.
     Domain(String),
