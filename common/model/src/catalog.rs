@@ -268,9 +268,9 @@ macro_rules! with_kinds {
             }
             LogGroup {
                 table: LogGroup, check: log_group::check, put: put_log_group,
-                levels: [THIRD: |group| group.retention_enforced.is_some()],
+                levels: [THIRD: |group| group.retention_enforced.is_some(), SIXTH: |group| group.retention_shortened_time.is_some()],
                 key: [log_group_name], id: Client, name: log_group_name, indexed: false,
-                read_only: ["logGroupName", "creationTime"],
+                read_only: ["logGroupName", "creationTime", "retentionShortenedTime"],
             }
             LogResourcePolicy {
                 table: LogResourcePolicy, check: log_group::resource_policy, put: put_log_resource_policy,

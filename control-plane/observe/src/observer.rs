@@ -271,13 +271,13 @@ impl Inner {
 
     fn schedule_purge(&self) {
         let Some(settled_ms) = self.settled_ms() else { return };
-        let retention = self.log_retention(LogPurger::rounded(settled_ms));
+        let retention = self.log_retention(LogPurger::rounded(settled_ms)).for_storage();
         self.purger.lock().unwrap_or_else(PoisonError::into_inner).schedule(&retention, settled_ms);
     }
 
     fn purge_logs(&self) {
         let (Some(store), Some(settled_ms)) = (self.store.get(), self.settled_ms()) else { return };
-        let mut retention = self.log_retention(LogPurger::rounded(settled_ms));
+        let mut retention = self.log_retention(LogPurger::rounded(settled_ms)).for_storage();
         let mut purger = self.purger.lock().unwrap_or_else(PoisonError::into_inner);
         if let Err(error) = purger.purge(store, &mut retention) {
             warn!(%error, "maintenance of the metrics and logs database failed");

@@ -175,7 +175,7 @@ fn keep(inner: &Inner, store: &Store, node_id: &str, report: ReportRequest, now_
     }
     let mut batch = store.batch();
     let now_second = now_ms / 1_000;
-    let mut retention = inner.log_retention(inner.settled_ms().unwrap_or(0));
+    let mut retention = inner.log_retention(inner.settled_ms().unwrap_or(0)).for_storage();
     let mut frames = FrameWriter::new(store, &spool_id, node_id, now_second);
     let functions = lines::FunctionRows { spool_id: &spool_id, node_id, encoding: inner.row_encoding() };
     let is_retained = |lines: &Lines| {

@@ -73,7 +73,7 @@ def test_a_retention_deletes_events_once_it_is_set_at_level_3(tmp_path):
         logs.put_retention_policy(logGroupName=group, retentionInDays=1)
         assert "upgrade-unfinished" in cluster.problems()
         cluster.controls[0].kill()
-        cluster.controls[0].start().wait_until_ready()
+        cluster.controls[0].start("--max-feature-level", "5").wait_until_ready()
         wait_for(lambda: cluster.status()["level"] >= 3, True)
 
         logs = cluster.client("logs")
@@ -86,3 +86,19 @@ def test_a_retention_deletes_events_once_it_is_set_at_level_3(tmp_path):
         assert [is_readable(cluster, api, marker) for marker in markers] == [True, False, True]
         wait_for(lambda: [is_on_disk(cluster, marker) for marker in markers], [True, False, True])
         assert {code for code in cluster.problems() if code.startswith("log-")} == {"log-retention-too-long"}
+
+
+def test_a_shorter_retention_can_be_undone_for_three_days(tmp_path):
+    with start_clock_cluster(tmp_path) as cluster:
+        api, logs, group = logging_api(cluster, "prod", "gone"), cluster.client("logs"), "/access/prod"
+        cluster.data.kill()
+        set_clock(cluster.data, "-2d")
+        cluster.data.start().wait_until_ready()
+        marker, control = (log_request(cluster, api, stage) for stage in ("prod", "gone"))
+        logs.put_retention_policy(logGroupName=group, retentionInDays=1)
+        assert not is_readable(cluster, api, marker)
+        # The purge that erases the other group's line passes this one too.
+        logs.delete_log_group(logGroupName="/access/gone")
+        wait_for(lambda: is_on_disk(cluster, control), False)
+        logs.delete_retention_policy(logGroupName=group)
+        assert is_readable(cluster, api, marker)

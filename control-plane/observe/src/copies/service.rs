@@ -96,7 +96,7 @@ impl Copies for Observer {
         let request = request.into_inner();
         self.check_cluster(&request.cluster_id)?;
         self.serve_copy(Asker::Operator, move |inner, store| {
-            let retention = inner.log_retention(inner.settled_ms().unwrap_or(0));
+            let retention = inner.log_retention(inner.settled_ms().unwrap_or(0)).for_storage();
             RowReader { store, log: request.log(), retention, encoding: inner.row_encoding() }.read(&request.keys)
         })
         .await

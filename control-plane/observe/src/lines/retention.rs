@@ -30,6 +30,8 @@ pub(crate) struct LogRetention {
     /// The time against which the age of log lines is measured, in Unix milliseconds.
     expiry_ms: u64,
     now_ms: u64,
+    /// Whether the removed lines are lost, and not only hidden from a reader.
+    is_final: bool,
     groups: HashMap<(Log, String, String), String>,
     cutoffs: HashMap<String, LogCutoffs>,
 }
@@ -37,6 +39,16 @@ pub(crate) struct LogRetention {
 impl LogRetention {
     pub(crate) fn new(view: View<StoreSnapshot>, expiry_ms: u64, now_ms: u64) -> Self {
         Self { view: Some(view), expiry_ms, now_ms, ..Self::default() }
+    }
+
+    /// Makes this the filter of lines that are stored or copied.
+    pub(crate) fn for_storage(self) -> Self {
+        Self { is_final: true, ..self }
+    }
+
+    fn look_up(&self, view: &View<StoreSnapshot>, group: &str) -> LogCutoffs {
+        let is_deferred = self.is_final && view.is_log_erasure_deferred(group, self.now_ms);
+        view.log_cutoffs(group, if is_deferred { 0 } else { self.expiry_ms }, self.now_ms)
     }
 
     /// Returns the name of the log group that the stage of `lines` currently logs to, or an empty string if there is none.
@@ -80,7 +92,7 @@ impl LogRetention {
         let rows =
             [Table::LogGroup, Table::LogDeletion].map(|table| view.list::<&str>(table, &[], None, usize::MAX - 1));
         for group in rows.into_iter().flat_map(|page| page.items).flat_map(|(key, _)| key) {
-            let LogCutoffs { all_ms, by_owner, .. } = view.log_cutoffs(&group, self.expiry_ms, self.now_ms);
+            let LogCutoffs { all_ms, by_owner, .. } = self.look_up(view, &group);
             let cutoffs = by_owner.into_iter().map(|(id, cutoff_ms)| (Some(id), cutoff_ms)).chain([(None, all_ms)]);
             times.extend(
                 cutoffs.filter(|(_, cutoff_ms)| *cutoff_ms > 0).map(|(id, cutoff_ms)| ((group.clone(), id), cutoff_ms)),
@@ -91,9 +103,10 @@ impl LogRetention {
 
     fn cutoff_ms(&mut self, group: String, owner_id: &str) -> u64 {
         let Some(view) = self.view.as_ref().filter(|_| !group.is_empty()) else { return 0 };
-        let cutoffs =
-            self.cutoffs.entry(group).or_insert_with_key(|group| view.log_cutoffs(group, self.expiry_ms, self.now_ms));
-        cutoffs.for_owner(owner_id)
+        if !self.cutoffs.contains_key(&group) {
+            self.cutoffs.insert(group.clone(), self.look_up(view, &group));
+        }
+        self.cutoffs[&group].for_owner(owner_id)
     }
 
     /// Erases the expired and deleted lines of a record. Returns whether there were any.

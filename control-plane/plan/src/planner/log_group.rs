@@ -32,6 +32,7 @@ impl Planner<'_> {
         expected: Option<u64>,
     ) -> Result<OperationPlan, AdminError> {
         let is_requested = group.retention_enforced.take() == Some(true);
+        group.retention_shortened_time = None;
         self.leveled(&mut group)?;
         let mut warnings = checked(&group)?;
         let (current, expected) = self.present(&group, expected)?;
@@ -49,6 +50,14 @@ impl Planner<'_> {
             self.leveled(&mut group)?;
         }
         let now = i64::try_from(self.now_ms).ok();
+        if group.retention_enforced() && self.view.level() >= level::SIXTH {
+            let former = current.as_ref().map(|current| &current.document).filter(|former| former.retention_enforced());
+            group.retention_shortened_time = match former {
+                Some(former) if former.retention_in_days <= group.retention_in_days => former.retention_shortened_time,
+                _ => now,
+            };
+            self.leveled(&mut group)?;
+        }
         group.creation_time = current.and_then(|current| current.document.creation_time).or(now);
         let rows = vec![self.row(&group, Vec::new(), expected)?];
         Ok(OperationPlan { warnings, ..planned(group, rows) })
@@ -178,6 +187,15 @@ mod tests {
             cluster.done(delete(Kind::LogGroup, &["access"]));
             assert_eq!(affected(&cluster), expected, "deletion by {team:?}");
         }
+    }
+
+    #[test]
+    fn a_shortened_retention_erases_events_after_three_days() {
+        let cluster = new_cluster_at(level::SIXTH);
+        create_group(&cluster, None);
+        let view = cluster.view();
+        let is_deferred = |days: u64| view.is_log_erasure_deferred("access", view.stamp() + days * DAY_MS);
+        assert_eq!([0, 2, 4].map(is_deferred), [true, true, false]);
     }
 
     #[test]

@@ -15,6 +15,9 @@ use sluice_proto::{
 use super::View;
 use crate::tables::Tables;
 
+/// As on AWS, events outlive a shortened retention by 72 hours, in which a stack's rollback can still undo it.
+const ERASURE_DELAY_MS: u64 = 3 * DAY_MS;
+
 /// The times before which a log group's events are gone, in Unix milliseconds.
 #[derive(Debug, Default)]
 #[non_exhaustive]
@@ -66,6 +69,13 @@ impl<T: Tables + ?Sized> View<T> {
         let group = self.get(Table::LogGroup, &[row_key(name)]).and_then(|row| LogGroup::decode(row.bytes).ok());
         let days = group.filter(LogGroup::retention_enforced).and_then(|group| group.retention_in_days);
         days.map_or(0, |days| now_ms.saturating_sub(u64::from(days.unsigned_abs()) * DAY_MS))
+    }
+
+    /// Returns whether the retention of the log group `name` was shortened so recently that the events that it hides must stay on disk.
+    pub fn is_log_erasure_deferred(&self, name: &str, now_ms: u64) -> bool {
+        let row = self.all_owners().0.get(Table::LogGroup, &[row_key(name)]);
+        let shortened_ms = row.and_then(|row| LogGroup::decode(row.bytes).ok()?.retention_shortened_time);
+        shortened_ms.is_some_and(|time_ms| now_ms.abs_diff(time_ms.unsigned_abs()) < ERASURE_DELAY_MS)
     }
 
     /// Returns when the log group `name` was last deleted, in Unix milliseconds, or 0.
