@@ -7,7 +7,7 @@ from pathlib import Path
 
 import pytest
 from harness import SLUICE, eventually
-from migration_pair import DaemonCluster, migration_pair
+from migration_pair import DaemonCluster, Side, migration_pair
 from tls_support import new_domain_name
 
 pytestmark = pytest.mark.slow
@@ -50,7 +50,7 @@ def test_one_owners_run_deletes_no_key_of_another(cluster, production):
         pair.expect(403, key)
 
 
-def test_the_platforms_run_names_a_key_that_only_a_team_copied(cluster, production):
+def test_the_platforms_run_fails_for_a_deleted_key_that_only_a_team_copied(cluster, production):
     member = production.member()
     with migration_pair(cluster, production) as pair:
         plan = pair.aws.create_plan()
@@ -59,9 +59,12 @@ def test_the_platforms_run_names_a_key_that_only_a_team_copied(cluster, producti
         key = pair.aws.create_key(plan)
         pair.run("--team", member.team, "--overwrite")
         pair.aws.delete_key(key)
-        assert f"such as {key['id']}" in pair.migrate().text
-        assert "such as" not in pair.run("--team", member.team).text
-        assert not pair.local.members(plan)
+        own = Side(member).create_key(plan)
+        report = pair.migrate(status=1)
+        assert f"--team {member.team}" in report.message(key["id"], "key-of-team") and own["id"] not in report.effects
+        pair.run("--team", member.team)
+        assert pair.local.members(plan) == {own["id"]}
+        pair.migrate()
 
 
 def test_a_restore_brings_back_the_record_of_its_time(cluster, tmp_path):

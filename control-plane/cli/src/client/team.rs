@@ -63,6 +63,19 @@ impl ActingTeam {
 }
 
 impl Client {
+    /// Returns a client of the same nodes that makes every call within `team`.
+    pub(crate) fn for_team(&self, team: &str) -> Result<Self, CliError> {
+        let mut client = Self {
+            nodes: self.nodes.clone(),
+            preferred: self.preferred.clone(),
+            probed: self.probed.clone(),
+            stale: Default::default(),
+            foreign_names: Default::default(),
+        };
+        client.scope_to_team(team)?;
+        Ok(client)
+    }
+
     /// Makes every call within `team`, for the global `--team` flag.
     pub(super) fn scope_to_team(&mut self, team: &str) -> Result<(), CliError> {
         let value = http::HeaderValue::from_bytes(team.as_bytes()).ok().filter(|_| is_name(team) && team != PLATFORM);

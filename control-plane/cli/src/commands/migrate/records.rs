@@ -56,6 +56,11 @@ impl Records {
         Ok(records)
     }
 
+    /// Reads the records of a team's runs.
+    pub(super) async fn read_for_team(target: &Target, level: u32, team: &str) -> Result<Self, CliError> {
+        Self::read(&target.within_team(team)?, level).await
+    }
+
     /// Reads the stored records, with the IDs that the leader gave them.
     pub(super) async fn reload(&mut self, target: &Target) -> Result<(), CliError> {
         if self.is_stored {

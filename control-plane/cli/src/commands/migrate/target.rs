@@ -81,6 +81,12 @@ impl Target {
         Self::new(&scratch.session, Mode::Trial)
     }
 
+    /// Returns the cluster as a team sees it, for reading.
+    pub(super) fn within_team(&self, team: &str) -> Result<Self, CliError> {
+        let client = Rc::new(self.session.client.for_team(team)?);
+        Ok(Self::new(&Session { client, ..self.session.clone() }, Mode::Plan))
+    }
+
     pub(super) fn is_planning(&self) -> bool {
         matches!(self.mode, Mode::DryRun | Mode::Plan)
     }

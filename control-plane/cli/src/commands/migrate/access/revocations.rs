@@ -15,11 +15,11 @@ use crate::{
     commands::migrate::{
         members::text,
         migration::Migration,
-        records::RecordUpdate,
+        records::{RecordUpdate, Records},
         report::{Effect, Item},
         target::deletion,
     },
-    error::CliError,
+    error::{CliError, Exit},
 };
 
 /// The tag of a key that a developer created in a portal.
@@ -96,8 +96,8 @@ pub(super) async fn remove_deleted(
     Ok(predecessors)
 }
 
-/// Warns about the keys in a team's copied plan that AWS lacks. The team's own run may have copied them, and its records must not influence
-/// this run.
+/// Fails for the keys in a team's copied plan that AWS lacks, if the team's own run has copied them. A team writes its records itself, so
+/// they must not make this run change anything.
 async fn report_keys_of_teams(
     migration: &mut Migration<'_>,
     inventory: &Inventory,
@@ -115,13 +115,17 @@ async fn report_keys_of_teams(
     }
     for (plan, ids) in unknown_by_plan {
         let team = migration.target.other_owner(Kind::UsagePlan, plan).await?;
-        if !team.is_empty() {
-            migration.report.notes.push(format!(
-                "warning: usage plan {plan} of team {team} retains {} keys that AWS lacks, such as {}; if the team's migration \
-                 copied them, repeat it with --team {team}",
-                ids.len(),
-                ids[0]
-            ));
+        if team.is_empty() {
+            continue;
+        }
+        let records = Records::read_for_team(migration.target, migration.level, &team).await?;
+        for id in ids.into_iter().filter(|id| is_recorded(&records.digests(Kind::ApiKey, id))) {
+            let message = format!(
+                "the key was deleted on AWS but is still valid here, because team {team} copied it; repeat the migration with \
+                 --team {team}"
+            );
+            let item = Item::new("ApiKey", id, &inventory.local_keys[id].document.name);
+            migration.report.record(item, Err(CliError::new(Exit::Failed, "key-of-team", message)))?;
         }
     }
     Ok(())
