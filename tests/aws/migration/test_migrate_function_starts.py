@@ -189,3 +189,22 @@ def test_the_same_deployment_on_both_sides_is_no_conflict(pair, protocol):
     deploy_route(pair.aws, "one")
     deploy_route(pair.local, "other")
     assert "changed-on-both-sides" in pair.migrate(status=1).text
+
+
+@slow
+def test_a_stage_does_not_leave_a_function_that_was_restricted_here(pair):
+    api_id, old, check = serve_locally(pair)
+    target = pair.local.cluster
+
+    def restrict(arn):
+        target.client("lambda").update_function_configuration(FunctionName=name_of(arn), Environment={"Variables": {"ADMINS": "none"}})
+
+    restrict(old)
+    _, new = source_of(pair).create("replacement")
+    pair.aws.client.put_rest_api(restApiId=api_id, mode="overwrite", body=json.dumps(definition(new, check)))
+    pair.aws.client.create_deployment(restApiId=api_id, stageName="prod")
+    report = pair.migrate("--api", api_id, status=1)
+    assert f"function {name_of(old)}, which was changed here: environment" in report.message(f"{api_id}/prod", "changed-on-both-sides")
+    expect(target, api_id, code="copy")
+    restrict(new)
+    assert pair.migrate("--api", api_id).effects[f"{api_id}/prod"] == "changed"

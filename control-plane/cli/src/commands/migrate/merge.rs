@@ -171,6 +171,20 @@ pub(super) fn changed_fields(base: &Value, local: &Value) -> BTreeSet<String> {
     names.filter(|name| base[name] != current[name]).cloned().collect()
 }
 
+/// Like [`changed_fields`], for the fields of a function that can restrict its callers or what it does.
+pub(super) fn changed_access_fields(base: &Value, local: &Value) -> BTreeSet<String> {
+    let mut fields = changed_fields(base, local);
+    fields.retain(|name| {
+        ["policy", "environment", "credential", "reservedConcurrentExecutions"].contains(&name.as_str())
+    });
+    let has_other_policy =
+        |(name, alias): (&String, &Value)| base["aliases"][name]["policy"] != digest("policy", &alias["policy"]);
+    if base.is_object() && local["aliases"].as_object().into_iter().flatten().any(has_other_policy) {
+        fields.insert("aliases".to_owned());
+    }
+    fields
+}
+
 fn can_widen_access(path: &[&str], source: &Value) -> bool {
     match path {
         ["apiStages" | "plans", _] => !source.is_null(),

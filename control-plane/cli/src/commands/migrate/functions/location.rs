@@ -1,13 +1,17 @@
 //! Decides whether a stage runs its functions on Lambda or in the cluster, and verifies a move to the cluster.
 
+use serde_json::{Value, json};
 use sluice_model::Effect;
 use sluice_proto::model::{Diagnostic, Kind, Stage, document};
 
-use super::{FunctionMode, InvokedFunction, readiness};
+use super::{FunctionMode, InvokedFunction, comparable, readiness};
 use crate::{
     client::resource_kind::put,
     codes,
-    commands::migrate::{dependencies::substituted, migration::Migration, report::Item, target::Target},
+    commands::migrate::{
+        dependencies::substituted, merge::changed_access_fields, migration::Migration, reconcile::CONFLICT,
+        report::Item, target::Target,
+    },
     error::{CliError, Exit},
 };
 
@@ -98,11 +102,56 @@ pub(in crate::commands::migrate) async fn verify_new_calls(
     let uris = migration.target.called_uris(existing).await?;
     let uris: Vec<_> = uris.iter().map(|uri| substituted(uri, existing)).collect();
     let called: Vec<_> = uris.iter().filter_map(|uri| InvokedFunction::from_uri(uri)).collect();
+    reject_lost_changes(migration, &called, functions).await?;
     for &function in functions.iter().filter(|function| !called.contains(function)) {
         readiness::reject_obstacles(migration.target, function.name).await?;
         readiness::verify_callee(migration, function, item).await?;
     }
     Ok(())
+}
+
+/// Fails if a stage would call a new function instead of a copy whose access was changed here, unless the new one has the same settings.
+async fn reject_lost_changes(
+    migration: &Migration<'_>,
+    old: &[InvokedFunction<'_>],
+    new: &[InvokedFunction<'_>],
+) -> Result<(), CliError> {
+    let added = documents_outside(migration.target, new, old).await?;
+    if migration.overwrite || added.is_empty() {
+        return Ok(());
+    }
+    for (name, dropped) in documents_outside(migration.target, old, new).await? {
+        let mut lost = changed_access_fields(&migration.records.digests(Kind::Function, name), &dropped);
+        // A policy names its function, so any change to the new function's counts as the same one.
+        for (name, document) in &added {
+            lost = &lost - &changed_access_fields(&migration.records.digests(Kind::Function, name), document);
+        }
+        if !lost.is_empty() {
+            let message = format!(
+                "changed both on AWS and here: AWS calls {} instead of function {name}, which was changed here: {}; repeat that \
+                 change on the new function here, or on AWS and then pass --overwrite",
+                added[0].0,
+                Vec::from_iter(lost).join(", ")
+            );
+            return Err(CliError::new(Exit::Failed, CONFLICT, message));
+        }
+    }
+    Ok(())
+}
+
+/// Returns the names and documents of the cluster's `functions` that are not among `others`.
+async fn documents_outside<'a>(
+    target: &Target,
+    functions: &[InvokedFunction<'a>],
+    others: &[InvokedFunction<'_>],
+) -> Result<Vec<(&'a str, Value)>, CliError> {
+    let mut documents = Vec::new();
+    for function in functions.iter().filter(|function| others.iter().all(|other| other.name != function.name)) {
+        if let Some(document::Kind::Function(stored)) = target.find(Kind::Function, &[function.name]).await? {
+            documents.push((function.name, json!(comparable(stored))));
+        }
+    }
+    Ok(documents)
 }
 
 fn has_same_calls(existing: &Stage, desired: &Stage) -> bool {
