@@ -197,3 +197,16 @@ def test_an_incomplete_first_run_does_not_hide_that_there_was_no_record(unrecord
     report = pair.run()
     pair.expect(403, deleted, removed, orphan)
     assert report.message(deleted_plan, "no-record") and report.message(domain, "no-record")
+
+
+def test_without_a_record_a_missing_api_is_copied_only_on_request(unrecorded):
+    pair = unrecorded.pair
+    other = Side(pair.aws.cluster)
+    other.create_api("prod", "test")
+    unrecorded.copy()
+    pair.local.client.delete_rest_api(restApiId=other.api_id)
+    for _ in range(2):
+        assert pair.migrate(status=1).message(f"{other.api_id}/prod", "no-record")
+        assert other.api_id not in {api["id"] for api in pair.local.client.get_rest_apis()["items"]}
+    assert pair.migrate("--api", other.api_id).effects[f"{other.api_id}/test"] == "created"
+    pair.aws.client.delete_rest_api(restApiId=other.api_id)

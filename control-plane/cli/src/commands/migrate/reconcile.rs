@@ -28,6 +28,8 @@ pub(super) struct Subject {
     pub(super) rules: MergeRules,
     /// Whether a run that left no record would have copied the object. If it is missing, it may then have been deleted here.
     pub(super) is_part_of_unrecorded_copy: bool,
+    /// Whether the user has named the missing object, which settles that doubt.
+    pub(super) is_requested: bool,
 }
 
 impl Subject {
@@ -49,7 +51,7 @@ pub(super) struct Update<D> {
 impl Migration<'_> {
     pub(super) fn subject(&self, kind: Kind, id: &str) -> Subject {
         let rules = MergeRules { overwrite: self.overwrite, ignored: Vec::new() };
-        Subject { kind, id: id.to_owned(), rules, is_part_of_unrecorded_copy: false }
+        Subject { kind, id: id.to_owned(), rules, is_part_of_unrecorded_copy: false, is_requested: false }
     }
 
     /// Merges AWS's changes into `local`, whose native settings remain. Returns `None` if the copy was deleted here.
@@ -105,7 +107,8 @@ impl Migration<'_> {
 
     fn may_create(&self, subject: &Subject, base: &Value, item: &mut Item) -> Result<bool, CliError> {
         let is_new = base.is_null() && !subject.is_part_of_unrecorded_copy;
-        if is_new || subject.rules.overwrite {
+        let is_settled = subject.is_requested && !base.is_object();
+        if is_new || is_settled || subject.rules.overwrite {
             return Ok(true);
         }
         if base.is_object() {
@@ -115,7 +118,7 @@ impl Migration<'_> {
         }
         self.records.add_doubt(RecordUpdate::new(subject.kind, &subject.id, UNKNOWN.into()));
         let message = "the earlier copy left no record, so this object is either new on AWS or was deleted here; delete it on \
-                       AWS, or pass --overwrite to create it";
+                       AWS, or pass --overwrite to create it, or --api for a whole API";
         Err(CliError::new(Exit::Failed, NO_RECORD, message))
     }
 

@@ -253,6 +253,11 @@ pub(super) async fn reconcile(
     let api_id = &deployment.api_id;
     let mut subject = migration.subject(Kind::Stage, &format!("{api_id}/{}", source.stage_name));
     subject.is_part_of_unrecorded_copy = migration.unrecorded_apis.contains(api_id);
+    if migration.earlier_stages.iter().all(|stage| stage.api_id != *api_id) {
+        // The run that left no record may have copied this API too, and it may have been deleted here since.
+        subject.is_requested = !migration.selected_apis.is_empty();
+        subject.is_part_of_unrecorded_copy = !migration.unrecorded_apis.is_empty();
+    }
     // The flags decide where functions run.
     subject.rules.ignored.push("lambdaCredential".to_owned());
     // A migration never removes these.
