@@ -254,3 +254,18 @@ def test_more_keys_than_fit_in_one_change_move_to_a_new_plan(pair):
     pair.migrate(valid=keys[::20])
     pair.expect(403, deleted)
     assert not pair.local.members(old)
+
+
+@pytest.mark.slow
+def test_a_repeated_run_never_discards_an_edit_that_followed_its_interruption(source, cluster):
+    for writes in itertools.count(1):
+        with migration_pair(source, reset(cluster)) as pair:
+            assert pair.run().status == 0
+            pair.aws.add_route("new")
+            pair.aws.deploy()
+            is_complete = pair.run_in_steps(writes_max=writes)
+            pair.local.add_route("edit")
+            pair.run()
+            assert "/edit" in {found["path"] for found in pair.local.client.get_resources(restApiId=pair.aws.api_id)["items"]}, writes
+            if is_complete:
+                break

@@ -100,6 +100,14 @@ impl Records {
         self.by_object.borrow().get(&object_name(kind, id)).map(parse).unwrap_or_default()
     }
 
+    /// Returns the version of an object's stored record, or 0.
+    pub(super) async fn version(&self, target: &Target, kind: Kind, id: &str) -> Result<u64, CliError> {
+        let stored_id = self.by_object.borrow().get(&object_name(kind, id)).map(|record| record.id.clone());
+        let Some(stored_id) = stored_id.filter(|id| !id.is_empty()) else { return Ok(0) };
+        target.find(Kind::MigrationRecord, &[&stored_id]).await?;
+        Ok(target.version(Kind::MigrationRecord, &[&stored_id]))
+    }
+
     /// Returns whether the last copy of an object is known.
     pub(super) fn has(&self, kind: Kind, id: &str) -> bool {
         self.digests(kind, id).is_object()

@@ -10,7 +10,10 @@ use super::{
     members::{text, to_document},
     migration::Migration,
     report::{Effect, Item},
-    stages::{self, CopiedStages, IMPORTING, LocalApi, equality::EqualDeployment},
+    stages::{
+        self, CopiedStages, LocalApi,
+        equality::{EqualDeployment, contents_digest},
+    },
 };
 use crate::{client::resource_kind::put, codes, error::CliError};
 
@@ -98,7 +101,6 @@ async fn copy_stage(
     let mut operations = Vec::new();
     let mut records = vec![update.record];
     if is_new {
-        migration.commit(Vec::new(), &[stages::import_record(&api.id, IMPORTING)]).await?;
         let imported = import(migration, api, definition, item).await;
         target.find(Kind::RestApi, &[&api.id]).await?;
         migration
@@ -124,29 +126,36 @@ async fn import(
     item: &mut Item,
 ) -> Result<(), CliError> {
     let target = migration.target;
+    let contents = contents_digest(&definition.api);
+    let mut creation = Vec::new();
     if target.find(Kind::RestApi, &[&api.id]).await?.is_none() {
         // An import cannot choose the ID of a new API.
         let empty = RestApi { id: api.id.clone(), name: api.name.clone(), ..RestApi::default() };
-        target.change(vec![put(document::Kind::RestApi(empty), Some(0))]).await?;
+        creation.push(put(document::Kind::RestApi(empty), Some(0)));
     }
-    reserve_authorizer_ids(migration, &api.id, &definition.api.authorizers, item).await?;
+    migration.commit(creation, &[stages::importing_record(&api.id, &contents)]).await?;
+    for authorizer in missing_authorizers(migration, &api.id, &definition.api.authorizers, item).await? {
+        let operation = put(document::Kind::Authorizer(authorizer), None);
+        migration.commit(vec![operation], &[stages::importing_record(&api.id, &contents)]).await?;
+    }
     let warnings = target.import(&api.id, &api.name, definition.file).await?;
     // The warnings about the file were reported when it was read.
     item.extend(warnings.into_iter().filter(|warning| warning.code == SETTING_REMOVED.name()));
     Ok(())
 }
 
-/// Creates the Lambda authorizers with their IDs on AWS, which the policies of their functions name. An import matches
+/// Returns the Lambda authorizers to create with their IDs on AWS, which the policies of their functions name. An import matches
 /// authorizers by name and retains their IDs.
-async fn reserve_authorizer_ids(
+async fn missing_authorizers(
     migration: &Migration<'_>,
     api_id: &str,
     authorizers: &[Authorizer],
     item: &mut Item,
-) -> Result<(), CliError> {
+) -> Result<Vec<Authorizer>, CliError> {
+    let mut missing = Vec::new();
     let authorizers: Vec<_> = authorizers.iter().filter(|authorizer| authorizer.authorizer_uri.is_some()).collect();
     if authorizers.is_empty() {
-        return Ok(());
+        return Ok(missing);
     }
     let local = migration.target.list(Kind::Authorizer, &[api_id]).await?;
     for object in migration.aws.list(&["restapis", api_id, "authorizers"], &[]).await? {
@@ -158,10 +167,7 @@ async fn reserve_authorizer_ids(
             _ => None,
         });
         match local_id {
-            None => {
-                let copy = Authorizer { id: id.to_owned(), api_id: api_id.to_owned(), ..authorizer.clone() };
-                migration.target.change(vec![put(document::Kind::Authorizer(copy), None)]).await?;
-            }
+            None => missing.push(Authorizer { id: id.to_owned(), api_id: api_id.to_owned(), ..authorizer.clone() }),
             // The copies of functions get permissions for the local ID.
             Some(local_id) if local_id != id && migration.function_flags.skip_functions => {
                 let message =
@@ -171,5 +177,5 @@ async fn reserve_authorizer_ids(
             Some(_) => {}
         }
     }
-    Ok(())
+    Ok(missing)
 }

@@ -40,7 +40,7 @@ const COPY_DESCRIPTION: &str = "Copy of AWS deployment";
 /// Marks the first record of an earlier copy, if the run could not read all that was copied with the stage.
 const INCOMPLETE: &str = "(incomplete)";
 /// Stands for the version of an API while a run imports its definition.
-pub(super) const IMPORTING: &str = "importing";
+const IMPORTING: &str = "importing";
 
 /// An API in the cluster before its stages are copied.
 pub(super) struct LocalApi {
@@ -108,7 +108,17 @@ async fn has_local_definition(migration: &Migration<'_>, api_id: &str) -> Result
         return Ok(false);
     }
     let imported = &migration.records.digests(Kind::RestApi, api_id)["version"];
-    if imported == IMPORTING || *imported == target.version(Kind::RestApi, &[api_id]) {
+    let version = target.version(Kind::RestApi, &[api_id]);
+    if *imported == version {
+        return Ok(false);
+    }
+    // A version is a position in the cluster's log, so this API has not changed since the interrupted run last wrote the record.
+    if imported == IMPORTING && version <= migration.records.version(target, Kind::RestApi, api_id).await? {
+        return Ok(false);
+    }
+    if let Some(expected) = migration.records.digests(Kind::RestApi, api_id)["contents"].as_str()
+        && equality::editable_contents(migration, api_id).await.is_some_and(|found| found == expected)
+    {
         return Ok(false);
     }
     for found in target.list(Kind::Deployment, &[api_id]).await? {
@@ -120,6 +130,13 @@ async fn has_local_definition(migration: &Migration<'_>, api_id: &str) -> Result
         }
     }
     Ok(true)
+}
+
+/// Records that a run is importing a definition with this digest of its `contents`. Each call returns another value, so that every
+/// change that prepares the import also writes the record.
+pub(super) fn importing_record(api_id: &str, contents: &str) -> RecordUpdate {
+    let step = uuid::Uuid::new_v4().to_string();
+    RecordUpdate::new(Kind::RestApi, api_id, json!({"version": IMPORTING, "contents": contents, "step": step}))
 }
 
 /// Records the `version` that an import gave an API, so that a run which ends before the deployment leaves no local changes.

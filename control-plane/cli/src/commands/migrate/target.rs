@@ -113,11 +113,10 @@ impl Target {
         Ok(uris)
     }
 
-    /// Returns the OpenAPI file of what a stage serves.
-    pub(super) async fn export(&self, stage: &Stage) -> Result<String, CliError> {
-        let api_id = stage.api_id.clone();
-        let message =
-            ExportApiRequest { api_id, stage_name: Some(stage.stage_name.clone()), ..ExportApiRequest::default() };
+    /// Returns the OpenAPI file of what a stage serves, or else of the API's editable definition.
+    pub(super) async fn export(&self, api_id: &str, stage_name: Option<&str>) -> Result<String, CliError> {
+        let stage_name = stage_name.map(str::to_owned);
+        let message = ExportApiRequest { api_id: api_id.to_owned(), stage_name, ..ExportApiRequest::default() };
         let send = async |channel, request| {
             ApisClient::new(channel).max_decoding_message_size(usize::MAX).export(request).await
         };

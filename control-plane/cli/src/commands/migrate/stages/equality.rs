@@ -2,12 +2,14 @@
 
 use std::collections::BTreeMap;
 
+use base64::prelude::{BASE64_STANDARD, Engine as _};
 use serde_json::{Value, json};
 use sluice_model::{
+    Digest,
     limits::INTEGRATION_TIMEOUT_MS_DEFAULT,
     protocol::{Protocol, target_id},
 };
-use sluice_openapi::{Imported, ImportedApi, Options, source::Parameters};
+use sluice_openapi::{Extensions, Format, Imported, ImportedApi, Options, source::Parameters};
 use sluice_proto::model::{Deployment, Kind, Route, RouteIntegration, Stage, document};
 
 use super::COPY_DESCRIPTION;
@@ -51,7 +53,7 @@ async fn serves_same_definition(migration: &Migration<'_>, local: &Stage, defini
     let Ok(Some(document::Kind::RestApi(api))) = migration.target.find(Kind::RestApi, &[api_id]).await else {
         return false;
     };
-    let Ok(here) = migration.target.export(local).await else { return false };
+    let Ok(here) = migration.target.export(api_id, Some(stage_name)).await else { return false };
     match Protocol::from_api(&api) {
         Protocol::Rest => {
             let here = definition::read_own_export(&here, &api).map(rest_contents);
@@ -67,6 +69,21 @@ async fn serves_same_definition(migration: &Migration<'_>, local: &Stage, defini
         // AWS exports no WebSocket API.
         Protocol::WebSocket => false,
     }
+}
+
+/// Returns a digest of a REST API's definition that is the same for AWS's export and this cluster's.
+pub(in crate::commands::migrate) fn contents_digest(definition: &ImportedApi) -> String {
+    let written = sluice_openapi::write(rest_contents(definition.clone()), Format::OpenApi3, &Extensions::All);
+    BASE64_STANDARD.encode(Digest::of(written.description.to_string().as_bytes()).as_bytes())
+}
+
+/// Returns the [`contents_digest`] of a REST API's editable definition, unless its export fails.
+pub(super) async fn editable_contents(migration: &Migration<'_>, api_id: &str) -> Option<String> {
+    let Ok(Some(document::Kind::RestApi(api))) = migration.target.find(Kind::RestApi, &[api_id]).await else {
+        return None;
+    };
+    let export = migration.target.export(api_id, None).await.ok()?;
+    Some(contents_digest(&definition::read_own_export(&export, &api)?))
 }
 
 /// Normalizes a REST API's export. AWS writes the defaults of an integration, and this cluster omits them.
