@@ -127,7 +127,7 @@ sluice_model::declare_codes! {
     MAPPING_NOT_COPIED = "mapping-not-copied": Neither, Step;
     /// The cluster already has a function of this name, which is used without a comparison. To replace it, pass `--replace-function`.
     FUNCTION_LOCAL = "function-local": Unknown, Source;
-    /// The copy of a function still polls its queue, although the stages invoke the function on Lambda.
+    /// The copy of a function still polls its queue, although the stages invoke the function on Lambda. It is an error if AWS has replaced the mapping.
     MAPPING_ENABLED = "mapping-enabled": Neither, Source;
     /// Every data node starts the function's whole provisioned concurrency. Later runs retain a number that you change.
     PROVISIONED_PER_NODE = "provisioned-per-node": Neither, Source;

@@ -118,9 +118,10 @@ def test_a_mapping_that_aws_moves_to_another_function_is_copied_again(moto_clust
     migrate(moto_cluster, aws.proxy.url)
     moto_cluster.cli("function", "event-source", "enable", old, queue)
     aws.functions.update_event_source_mapping(UUID=uuid, FunctionName=new)
-    effects, problems = migrate(moto_cluster, aws.proxy.url)
-    assert effects[new] == "created" and (new, "mapping-enabled") in problems
+    effects, problems = migrate(moto_cluster, aws.proxy.url, status=1)
+    assert effects[new] == "created" and (uuid, "mapping-enabled") in problems
     [copy] = moto_cluster.client("lambda").list_event_source_mappings(FunctionName=new)["EventSourceMappings"]
     assert copy["State"] == "Disabled"
-    assert migrate(moto_cluster, aws.proxy.url)[0][new] == "unchanged"
+    assert migrate(moto_cluster, aws.proxy.url, status=1)[0][new] == "unchanged"
     moto_cluster.cli("function", "event-source", "disable", old, queue)
+    assert uuid not in migrate(moto_cluster, aws.proxy.url)[0]

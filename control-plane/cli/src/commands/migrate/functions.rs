@@ -218,8 +218,9 @@ async fn copy_function(
             item,
         )
     });
-    event_sources::merge(&mut desired, existing.as_ref(), item);
-    event_sources::resolve_moves(migration, &mut desired, existing.as_ref(), item).await?;
+    let mut replaced = event_sources::merge(&mut desired, existing.as_ref(), item);
+    replaced.extend(event_sources::resolve_moves(migration, &mut desired, existing.as_ref()).await?);
+    migration.commit_records(&replaced).await?;
     qualifier_settings::copy(migration, function.arn, &mut desired, existing.as_ref(), item).await?;
     recursion::copy(migration, function.arn, &mut desired, existing.as_ref(), item).await;
     let had_policy = existing.as_ref().is_some_and(has_policy);

@@ -244,6 +244,7 @@ async fn copy(migration: &mut Migration<'_>, apis: SourceApis) -> Result<(), Cli
     let mut stages = rest_apis::copy(migration, apis.rest).await?;
     stages.extend(route_apis::copy(migration, apis.routed).await?);
     event_sources::copy_workers(migration).await?;
+    event_sources::report_replaced(migration).await?;
     access::copy(migration, &stages).await?;
     domains::copy(migration, &stages).await
 }

@@ -21,12 +21,15 @@ use crate::{
         aws::NOT_FOUND,
         members::{self, optional_text, text},
         migration::Migration,
+        records::RecordUpdate,
         report::{Effect, Item},
     },
-    error::CliError,
+    error::{CliError, Exit},
 };
 
 const KIND: &str = "EventSourceMapping";
+/// The start of the ID of a record about an enabled mapping that AWS has replaced.
+const REPLACED: &str = "replaced-mapping-";
 
 #[derive(Default)]
 pub(in crate::commands::migrate) struct EventSources {
@@ -196,8 +199,10 @@ fn convert(object: &Value, item: &mut Item) -> Option<EventSourceMapping> {
     })
 }
 
-/// Retains the state of the mappings in `existing`, and those that AWS lacks: a cutover may have deleted them there.
-pub(super) fn merge(desired: &mut Function, existing: Option<&Function>, item: &mut Item) {
+/// Retains the state of the mappings in `existing`, and those that AWS lacks: a cutover may have deleted them there. Returns the records
+/// of those that AWS has replaced.
+pub(super) fn merge(desired: &mut Function, existing: Option<&Function>, item: &mut Item) -> Vec<RecordUpdate> {
+    let mut added_queues = BTreeSet::new();
     let mut local = existing.map(|existing| existing.event_source_mappings.clone()).unwrap_or_default();
     let name = &desired.function_name;
     let mappings = &mut desired.event_source_mappings;
@@ -206,6 +211,8 @@ pub(super) fn merge(desired: &mut Function, existing: Option<&Function>, item: &
             let old = local.remove(index);
             mapping.uuid = old.uuid;
             mapping.enabled = old.enabled;
+        } else {
+            added_queues.insert(mapping.event_source_arn.clone());
         }
         if mapping.enabled == Some(false) {
             let queue = queue_name(&mapping.event_source_arn).unwrap_or_default();
@@ -217,47 +224,66 @@ pub(super) fn merge(desired: &mut Function, existing: Option<&Function>, item: &
             item.warn(codes::MAPPING_DISABLED, message, hint);
         }
     }
-    for old in local.iter().filter(|old| old.enabled != Some(false)) {
-        if mappings.iter().any(|mapping| mapping.event_source_arn == old.event_source_arn) {
-            let message = format!("mapping {}, which AWS has replaced, still polls {}", old.uuid, old.event_source_arn);
-            item.warn(codes::MAPPING_ENABLED, message, "delete it with `aws lambda delete-event-source-mapping`");
-        }
-    }
+    let replaced = local.iter().filter(|old| added_queues.contains(&old.event_source_arn));
+    let records = replaced.filter_map(|old| replaced_record(name, old)).collect();
     mappings.append(&mut local);
     // The cluster stores them in this order.
     mappings.sort_by(|left, right| key(left).cmp(&key(right)));
+    records
 }
 
-/// Lets the cluster choose the UUID of a mapping that AWS has moved here from another function, whose copy retains its own.
+/// Returns the record with which later runs remember that an enabled mapping of the function `name` was replaced.
+fn replaced_record(name: &str, old: &EventSourceMapping) -> Option<RecordUpdate> {
+    let record = RecordUpdate::new(Kind::Account, &format!("{REPLACED}{}", old.uuid), json!({"function": name}));
+    (old.enabled != Some(false)).then_some(record)
+}
+
+/// Fails for each replaced mapping that is still enabled, because its messages go to code that AWS no longer runs for them.
+pub(in crate::commands::migrate) async fn report_replaced(migration: &mut Migration<'_>) -> Result<(), CliError> {
+    for id in migration.records.ids(Kind::Account) {
+        let Some(uuid) = id.strip_prefix(REPLACED) else { continue };
+        let record = migration.records.digests(Kind::Account, &id);
+        let name = text(&record, "function");
+        let mappings = match migration.target.find(Kind::Function, &[name]).await? {
+            Some(document::Kind::Function(function)) => function.event_source_mappings,
+            _ => Vec::new(),
+        };
+        let Some(old) = mappings.iter().find(|old| old.uuid == uuid && old.enabled != Some(false)) else {
+            migration.commit_records(&[RecordUpdate::new(Kind::Account, &id, Value::Null)]).await?;
+            continue;
+        };
+        let message = format!(
+            "AWS has replaced this mapping, but function {name} still polls the queue here; enable the new mapping, and run \
+             `aws lambda delete-event-source-mapping --uuid {uuid}` against this cluster"
+        );
+        let error = CliError::new(Exit::Failed, codes::MAPPING_ENABLED.name(), message);
+        migration.report.record(Item::new(KIND, uuid, &old.event_source_arn), Err(error))?;
+    }
+    Ok(())
+}
+
+/// Lets the cluster choose the UUID of a mapping that AWS has moved here from another function, whose copy retains its own. Returns the
+/// records of such copies.
 pub(super) async fn resolve_moves(
     migration: &Migration<'_>,
     desired: &mut Function,
     existing: Option<&Function>,
-    item: &mut Item,
-) -> Result<(), CliError> {
+) -> Result<Vec<RecordUpdate>, CliError> {
+    let mut records = Vec::new();
     let own = existing.map(|existing| existing.event_source_mappings.as_slice()).unwrap_or_default();
     let mappings = desired.event_source_mappings.iter_mut();
     let mut added: Vec<_> = mappings.filter(|mapping| own.iter().all(|old| old.uuid != mapping.uuid)).collect();
     if added.is_empty() {
-        return Ok(());
+        return Ok(records);
     }
     for found in migration.target.list(Kind::Function, &[]).await? {
         let document::Kind::Function(other) = found else { continue };
         for old in &other.event_source_mappings {
-            let Some(moved) = added.iter_mut().find(|mapping| mapping.uuid == old.uuid) else { continue };
-            moved.uuid.clear();
-            let name = &other.function_name;
-            let queue = queue_name(&old.event_source_arn).unwrap_or_default();
-            if old.enabled != Some(false) {
-                let message =
-                    format!("AWS has moved the mapping of queue {queue} here, but function {name} still polls it");
-                item.warn(
-                    codes::MAPPING_ENABLED,
-                    message,
-                    format!("run `sluice function event-source disable {name} {queue}`"),
-                );
+            if let Some(moved) = added.iter_mut().find(|mapping| mapping.uuid == old.uuid) {
+                moved.uuid.clear();
+                records.extend(replaced_record(&other.function_name, old));
             }
         }
     }
-    Ok(())
+    Ok(records)
 }
