@@ -343,3 +343,10 @@ def test_the_noise_of_another_request_excuses_nothing(compare, other, old, new):
         return Reply(body={"value": other[request.count % 2] if request.target == "/other" else old if request.is_old else new})
 
     assert found(compare(["/other", "/a"], respond, status=1), "request", "at") == [("GET /a", "$.value")]
+
+
+@pytest.mark.parametrize("header, result", [("x-api-key", "partly compared"), ("authorization", "equal")])
+def test_an_authorizer_that_reads_the_keys_header_hides_the_key_requirement(compare, header, result):
+    route = compare(["/pets"], lambda request: Reply(200 if request.headers[header] == "secret" else 401), headers="x-api-key: secret\nauthorization: secret")
+    assert route["report"]["result"] == result
+    assert any("x-api-key" in reason for reason in route["inconclusive"]) == (header == "x-api-key")

@@ -44,6 +44,12 @@ impl Call {
         !self.credentials().is_empty()
     }
 
+    /// Returns whether this variant of `original` has all its credentials except the header `name`.
+    pub(super) fn lacks_only(&self, original: &Self, name: &HeaderName) -> bool {
+        let is_removed = original.headers.contains_key(name) && !self.headers.contains_key(name);
+        is_removed && self.credentials().len() + 1 == original.credentials().len()
+    }
+
     /// Returns the request without any credentials.
     pub(super) fn anonymous(&self, origin: &HeaderValue) -> Self {
         self.remove(&self.credentials(), "credentials".to_owned(), origin)

@@ -7,7 +7,7 @@ use std::{
     time::{Duration, Instant},
 };
 
-use http::{HeaderMap, HeaderValue};
+use http::{HeaderMap, HeaderName, HeaderValue};
 use time::OffsetDateTime;
 use tokio::time::{Interval, sleep};
 
@@ -36,6 +36,10 @@ const SETTLING_RESPONSES_MAX: usize = 400;
 const EXCESS_SUSPICIOUS: f64 = 1.5;
 const EXCESS_CONFIRMED: f64 = 4.0;
 
+const API_KEY: HeaderName = HeaderName::from_static("x-api-key");
+const HIDDEN_KEY: &str =
+    "another check reads x-api-key here, so no request shows whether the old gateway also requires an API key";
+
 pub(super) struct Replay {
     pub(super) old: Gateway,
     pub(super) new: Gateway,
@@ -53,6 +57,7 @@ pub(super) struct Replay {
 /// The state of one route's comparison.
 struct RouteRun<'a> {
     report: &'a mut RouteReport,
+    lacks_key_requirement: bool,
     /// The groups of the confirmed differences.
     reported: BTreeSet<String>,
     /// The shapes that were sent without any credentials.
@@ -75,9 +80,10 @@ impl RouteRun<'_> {
 impl Replay {
     /// Compares up to `size` requests, and calls `progress` after each.
     pub(super) async fn route(&mut self, traffic: &mut RouteTraffic, size: usize, progress: &mut impl FnMut()) {
-        let RouteTraffic { report, needs_signature, pool } = traffic;
+        let RouteTraffic { report, needs_signature, lacks_key_requirement, pool } = traffic;
         let mut run = RouteRun {
             report,
+            lacks_key_requirement: *lacks_key_requirement,
             reported: BTreeSet::new(),
             probed: HashSet::new(),
             removed: HashSet::new(),
@@ -178,6 +184,12 @@ impl Replay {
         for probe in probes {
             let verdict = self.compare(&probe, run).await;
             run.report.protection = run.report.protection.max(Some(protection(&verdict)));
+            // Something else rejects it here, such as an authorizer that reads the same header, and may do so first on the old gateway.
+            let is_rejected = matches!(verdict.status, Some(401 | 403)) && matches!(status, Some(..400));
+            if run.lacks_key_requirement && is_rejected && probe.lacks_only(call, &API_KEY) {
+                run.report.protection = run.report.protection.max(Some(Protection::NotCompared));
+                *run.report.inconclusive.entry(HIDDEN_KEY.to_owned()).or_default() += 1;
+            }
             if let Some(reason) = verdict.doubt.filter(|_| verdict.differences.is_empty()) {
                 *run.report.inconclusive.entry(format!("without credentials: {reason}")).or_default() += 1;
             }

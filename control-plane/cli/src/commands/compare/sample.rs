@@ -21,6 +21,8 @@ const SPARE_MAX: usize = 256;
 pub(super) struct RouteTraffic {
     pub(super) report: RouteReport,
     pub(super) needs_signature: bool,
+    /// Whether the route could require an API key, but does not in this cluster.
+    pub(super) lacks_key_requirement: bool,
     pub(super) pool: Pool,
 }
 
@@ -46,15 +48,20 @@ pub(super) struct Sampler<'a> {
 
 impl<'a> Sampler<'a> {
     pub(super) fn new(router: &'a Router, rules: SamplingRules, redactor: &'a Redactor) -> Self {
-        let routes = router
-            .lines
-            .iter()
-            .map(|line| (routes::name(line), line.path.clone(), line.authorization_type == "AWS_IAM"));
-        let traffic =
-            routes.chain([(NO_ROUTE.to_owned(), String::new(), false)]).map(|(name, path, needs_signature)| {
-                RouteTraffic { report: RouteReport::new(name), needs_signature, pool: Pool::new(path) }
-            });
-        Self { router, rules, redactor, traffic: traffic.collect(), bytes: 0, spare: SPARE_MAX }
+        let new = |name: String, path: String| RouteTraffic {
+            report: RouteReport::new(name),
+            needs_signature: false,
+            lacks_key_requirement: false,
+            pool: Pool::new(path),
+        };
+        let routes = router.lines.iter().map(|line| RouteTraffic {
+            needs_signature: line.authorization_type == "AWS_IAM",
+            // HTTP APIs, which have route keys, have no API keys.
+            lacks_key_requirement: line.route_key.is_empty() && !line.api_key_required,
+            ..new(routes::name(line), line.path.clone())
+        });
+        let traffic = routes.chain([new(NO_ROUTE.to_owned(), String::new())]).collect();
+        Self { router, rules, redactor, traffic, bytes: 0, spare: SPARE_MAX }
     }
 
     pub(super) fn add(&mut self, source: Source, record: Record) {
