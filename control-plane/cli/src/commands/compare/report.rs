@@ -27,14 +27,15 @@ const NOISE_MAX: usize = 1000;
 const PARTLY_COMPARED: &str = "partly compared";
 const BAD_LINES_MAX: usize = 100;
 const HOSTS_MAX: usize = 100;
-const COLUMNS: [Column; 7] = [
+const COLUMNS: [Column; 8] = [
     column("ROUTE", "route"),
     column("RESULT", "result"),
     column("REQUESTS", "requests"),
     column("LOGGED ROUTES", "loggedRoutesCompared").secondary(),
     column("EQUAL", "equal"),
     column("DIFFERENT", "different"),
-    column("COVERAGE %", "coverage"),
+    column("COMPARED %", "exactCoverage"),
+    column("BY SHAPE %", "coverage"),
 ];
 
 /// A difference, with the first request that showed it. All texts are redacted.
