@@ -22,10 +22,12 @@ pub enum Check {
     UriQuery,
     /// A validator applies the model of every `Content-Type`, and rejects ambiguous charsets.
     ContentTypes,
+    /// A REST API does not cache a `private` or `no-store` response to a request with credentials that its cache key omits.
+    PrivateResponses,
 }
 
 /// The checks with their names in `relaxedChecks`.
-const NAMES: [(Check, &str); 8] = [
+const NAMES: [(Check, &str); 9] = [
     (Check::PathSpelling, "path-spelling"),
     (Check::HeadAsGet, "head-as-get"),
     (Check::DotSegments, "dot-segments"),
@@ -34,6 +36,7 @@ const NAMES: [(Check, &str); 8] = [
     (Check::MethodOverride, "method-override"),
     (Check::UriQuery, "uri-query"),
     (Check::ContentTypes, "content-types"),
+    (Check::PrivateResponses, "private-responses"),
 ];
 
 /// Returns the valid entries of `relaxedChecks`.

@@ -4,7 +4,7 @@ import json
 
 import pytest
 from http_api_support import echo_backend
-from protection_support import Api, proxy
+from protection_support import Api, proxy, start_backend
 
 JSON = "application/json"
 
@@ -62,6 +62,26 @@ def test_turning_off_a_check_warns_and_changes_only_its_result(api, relaxed):
     (warning,) = api.cluster.cli("api", "deploy", api.name, "--stage", "prod")["accessWarnings"]
     assert f"turns off the check {relaxed} in stage prod" in warning["message"]
     assert results(api) == {check: outcomes[check == relaxed] for check, outcomes in EXPECTED.items()}
+
+
+@pytest.mark.parametrize(
+    ("relaxed", "key", "header", "calls"),
+    [
+        ([], [], "Authorization", 3),
+        ([], [], "Cookie", 3),
+        ([], ["method.request.header.Authorization"], "Authorization", 2),
+        ([], [], "X-Other", 1),
+        (["private-responses"], [], "Authorization", 1),
+    ],
+)
+def test_a_rest_api_does_not_share_a_private_response_between_callers(cluster, relaxed, key, header, calls):
+    with start_backend() as backend:
+        backend.headers = {"Cache-Control": "private"}
+        method = {"requestParameters": dict.fromkeys(key, False), **proxy(backend.url, cacheKeyParameters=key)}
+        stage = {"deploy": True, "cacheClusterEnabled": True, "methodSettings": {"*/*": {"cachingEnabled": True}}}
+        api = Api(cluster, "RestApi", {"relaxedChecks": relaxed, "resources": {"/me": {"methods": {"GET": method}}}, "stages": {"prod": stage}})
+        assert [api.call("/me", headers={header: caller}).status for caller in "aab"] == [200] * 3
+        assert len(backend.bodies) == calls
 
 
 def test_an_unknown_check_is_rejected(api):

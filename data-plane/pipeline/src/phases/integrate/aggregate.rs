@@ -16,7 +16,10 @@ use sluice_compile::{AGGREGATE_CHAIN, Aggregate};
 use sluice_integrate::{BackendResponse, Body};
 
 use self::{call::CallError, results::Results};
-use super::{cache::cacheability::is_private, note_response};
+use super::{
+    cache::{cacheability::is_private, caches_private},
+    note_response,
+};
 use crate::{
     context::exchange::{Exchange, IntegrationStatus},
     fault::{Fault, FaultKind, Origin, integration::response_fault},
@@ -108,7 +111,7 @@ impl AggregateRequest<'_> {
         if let Some(names) = HeaderValue::from_bytes(failed.as_bytes()).ok().filter(|names| !names.is_empty()) {
             headers.insert(FAILED_CALLS, names);
         }
-        if !self.exchange.profile.caches_private_responses && self.results.headers().any(is_private) {
+        if self.results.headers().any(is_private) && !caches_private(self.mapped, self.exchange) {
             headers.insert(header::CACHE_CONTROL, HeaderValue::from_static("private, no-store"));
         }
         Ok(BackendResponse { status: StatusCode::OK, headers, body: Body::of(body) })

@@ -6,7 +6,7 @@
 //!
 //! Concurrent misses for one key share one integration call. Only responses that are the same for all callers are
 //! cached ([`cacheability`]); AWS also caches one caller's 401 or 429. As on AWS, a REST API ignores the backend's
-//! `Cache-Control`. The store is in `sluice-cache`.
+//! `Cache-Control`, unless that would give one caller's private response to another. The store is in `sluice-cache`.
 
 pub(crate) mod cacheability;
 mod key;
@@ -23,11 +23,11 @@ use http::{HeaderMap, HeaderName, HeaderValue, header};
 use sluice_cache::{CacheQuery, Entry, Freshness, Lease, LookupResult, ResponseCache, UncacheableScope};
 use sluice_compile::{Caching, InvalidationPolicy, Unauthorized};
 use sluice_integrate::{BackendResponse, Body};
-use sluice_model::limits;
+use sluice_model::{limits, strictness::Check};
 use tokio::time::timeout;
 
 use self::{
-    cacheability::{is_cacheable_status, is_private},
+    cacheability::{is_cacheable_status, is_private, omits_caller},
     key::{key, request_variant},
     stale::StaleFallback,
 };
@@ -83,6 +83,8 @@ struct PendingFetch {
     ttl: Duration,
     /// How long the entry is retained after its expiry.
     stale_for: Duration,
+    /// Whether a response is cached even if it is marked `private` or `no-store`.
+    caches_private: bool,
     /// The response, once it is buffered.
     entry: Option<Entry>,
 }
@@ -162,7 +164,8 @@ impl Query {
                     let epoch = query.epoch;
                     let ttl = caching.ttl;
                     let stale_for = stale_for.unwrap_or_default();
-                    cached.fetch = Some(PendingFetch { lease, epoch, ttl, stale_for, entry: None });
+                    let caches_private = caches_private(mapped, exchange);
+                    cached.fetch = Some(PendingFetch { lease, epoch, ttl, stale_for, caches_private, entry: None });
                 }
                 LookupResult::Pass(_) => {}
             }
@@ -170,6 +173,17 @@ impl Query {
         };
         (lookup.await, cached)
     }
+}
+
+/// Returns whether the response to a request may be cached even if it is marked `private` or `no-store`.
+pub(super) fn caches_private(mapped: &Mapped<'_>, exchange: &Exchange) -> bool {
+    let routed = &mapped.routed;
+    let method = routed.route.method;
+    let key = method.cache_key().map(|key| &*key.parameters).unwrap_or_default();
+    let has_authorizer = method.judged.is_some();
+    let is_shared = exchange.strictness.has(Check::PrivateResponses)
+        && omits_caller(&routed.received.parts.headers, has_authorizer, key);
+    exchange.profile.caches_private_responses && !is_shared
 }
 
 /// Returns the integration response that an entry stores.
@@ -302,7 +316,7 @@ impl CacheContext {
             fetch.mark_uncacheable(uncacheable, (exchange, LOOKUP_PHASE));
             return Ok(BackendResponse { status, headers, body });
         }
-        if !exchange.profile.caches_private_responses && (is_private(&headers) || is_private(&output_headers)) {
+        if !fetch.caches_private && (is_private(&headers) || is_private(&output_headers)) {
             fetch.mark_uncacheable((UncacheableScope::One, PRIVATE), (exchange, LOOKUP_PHASE));
             return Ok(BackendResponse { status, headers, body });
         }
@@ -355,7 +369,7 @@ impl CacheContext {
             let uncacheable = match reply {
                 Ok(reply) if !is_cacheable_status(reply.status()) => Some("the status code is not cacheable"),
                 Ok(reply) if reply.headers().contains_key(header::SET_COOKIE) => Some("the response sets a cookie"),
-                Ok(reply) if !exchange.profile.caches_private_responses && is_private(reply.headers()) => Some(PRIVATE),
+                Ok(reply) if !fetch.caches_private && is_private(reply.headers()) => Some(PRIVATE),
                 Ok(_) => None,
                 Err(_) => Some("the response mapping failed"),
             };

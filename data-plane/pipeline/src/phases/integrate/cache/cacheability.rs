@@ -18,6 +18,10 @@ static CONDITIONS: [HeaderName; 6] = [
     header::RANGE,
 ];
 
+/// The headers that identify a caller. Only the first that a request has counts: a browser also sends unrelated cookies, and an
+/// application sends its key beside its user's token.
+static CREDENTIALS: [HeaderName; 3] = [header::AUTHORIZATION, header::COOKIE, HeaderName::from_static("x-api-key")];
+
 /// Returns the reason if the status or the headers make a response uncacheable.
 pub(super) fn check_head(status: StatusCode, headers: &HeaderMap) -> Result<(), (UncacheableScope, &'static str)> {
     if !is_cacheable_status(status) {
@@ -43,6 +47,25 @@ pub(crate) fn is_private(headers: &HeaderMap) -> bool {
         let word = word.trim_ascii();
         word.eq_ignore_ascii_case(b"private") || word.eq_ignore_ascii_case(b"no-store")
     })
+}
+
+/// Returns whether the backend can tell callers apart by something that the cache key omits.
+///
+/// A context variable in the key counts as the caller's identity. So does any header, if an authorizer reads an unusual one.
+pub(super) fn omits_caller(request_headers: &HeaderMap, has_authorizer: bool, key: &[CacheKeyParameter]) -> bool {
+    if key.iter().any(|parameter| matches!(parameter.source, ValueSource::Context(_))) {
+        return false;
+    }
+    let keyed_headers = || {
+        key.iter().filter_map(|parameter| match &parameter.source {
+            ValueSource::MultiHeader(name) => Some(&**name),
+            _ => None,
+        })
+    };
+    match CREDENTIALS.iter().find(|name| request_headers.contains_key(*name)) {
+        Some(credential) => keyed_headers().all(|name| name != credential),
+        None => has_authorizer && keyed_headers().next().is_none(),
+    }
 }
 
 /// Returns whether a response with this status can be cached for all callers. Temporary redirects, for example, cannot: they often lead to
