@@ -140,11 +140,16 @@ fn endpoint_configuration(node: &Node<'_>) -> Option<EndpointConfiguration> {
     fields::ENDPOINT_CONFIGURATION.check(node);
     // `disableExecuteApiEndpoint` is stored on the API itself.
     let is_any = ["types", "vpcEndpointIds", "ipAddressType"].iter().any(|field| node.field(field).is_some());
-    is_any.then(|| EndpointConfiguration {
-        types: node.texts("types").iter().map(|kind| kind.to_ascii_uppercase()).collect(),
-        vpc_endpoint_ids: node.texts("vpcEndpointIds"),
-        ip_address_type: node.text("ipAddressType"),
-    })
+    if !is_any {
+        return None;
+    }
+    let mut types: Vec<_> = node.texts("types").iter().map(|kind| kind.to_ascii_uppercase()).collect();
+    let vpc_endpoint_ids = node.texts("vpcEndpointIds");
+    // AWS's exports omit the type, and only a private API can have VPC endpoints there.
+    if types.is_empty() && !vpc_endpoint_ids.is_empty() {
+        types.push("PRIVATE".to_owned());
+    }
+    Some(EndpointConfiguration { types, vpc_endpoint_ids, ip_address_type: node.text("ipAddressType") })
 }
 
 /// Returns `field` as JSON text. The file may give it as an object or a string.

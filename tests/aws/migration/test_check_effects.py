@@ -69,7 +69,7 @@ RARE_HARM = {
     "allow-role": (with_policy(ALLOW | {"Principal": {"AWS": ROLE}}), "route-fails", 403),
     "allow-other-path": (with_policy(ALLOW | {"Resource": "execute-api:/*/GET/cats"}), "route-fails", 403),
     "allow-other-action": (with_policy(ALLOW | {"Action": "execute-api:InvalidateCache"}), "route-fails", 403),
-    "not-private": (with_policy(ALLOW, x_endpoint_configuration={"vpcEndpointIds": ["vpce-1"]}), "endpoint-not-private", 200),
+    "not-private": (with_policy(ALLOW, x_endpoint_configuration={"types": ["REGIONAL"], "vpcEndpointIds": ["vpce-1"]}), "endpoint-not-private", 200),
     "no-statement": (with_policy(), "route-fails", 403),
     "other-accounts": (with_policy(ALLOW, DENY | {"Condition": {"StringNotEquals": {"aws:PrincipalAccount": "0" * 12}}}), "route-fails", 403),
     "misspelled-type": (with_policy(ALLOW, x_endpoint_configuration={"type": "PRIVATE"}), "protection-ignored", 200),

@@ -70,13 +70,17 @@ async fn a_private_api_is_served_on_private_listeners_alone() {
 }
 
 #[test]
-fn vpc_endpoints_without_the_private_type_cause_a_warning() {
+fn vpc_endpoints_make_an_api_private_unless_it_has_another_type() {
     let directory = TempDir::new().unwrap();
     let dev = Dev::start(1, 1, directory.path());
     let cli = dev.cli();
     let file = directory.path().join("ledger.json");
     std::fs::write(&file, LEDGER.replace(r#""types": ["PRIVATE"], "#, "")).unwrap();
     let api = fixture::import(&cli, &file, &[]);
+    assert_eq!(cli.json(&["api", "get", &api])["endpointConfiguration"]["types"], serde_json::json!(["PRIVATE"]));
+
+    std::fs::write(&file, LEDGER.replace("PRIVATE", "REGIONAL")).unwrap();
+    let api = fixture::import(&cli, &file, &["--name", "regional"]);
     let deployed = cli.json(&["api", "deploy", &api, "--stage", "prod"]);
     assert!(deployed.to_string().contains("endpoint-not-private"), "{deployed}");
 }

@@ -205,7 +205,6 @@ fn check_settings(settings: &RestApi, problems: &mut Diagnostics) {
              on aws:SourceVpce";
         problems.push(Diagnostic::error("policy-missing", "policy", message).hint(hint));
     }
-    // AWS's exports omit the endpoint type, even that of a private API.
     let has_vpc_endpoints =
         settings.endpoint_configuration.iter().any(|endpoint| !endpoint.vpc_endpoint_ids.is_empty());
     if has_vpc_endpoints && Exposure::from_api(settings) != Exposure::Private {

@@ -36,7 +36,6 @@ pub(super) fn warnings(spec: &Value) -> Vec<Diagnostic> {
     };
     let mut found = if statements.is_null() { Vec::new() } else { access.denials() };
     // AWS's exports omit the endpoint type, even that of a private API.
-    // With VPC endpoints, the compiler has already reported `endpoint-not-private`.
     let is_type_unknown = items(&endpoint["types"]).is_empty() && items(&endpoint["vpcEndpointIds"]).is_empty();
     if found.is_empty() && is_type_unknown && access.has_vpc_condition() {
         let message = "the policy has VPC conditions, but an API without an endpoint type is public";
