@@ -94,11 +94,12 @@ def test_an_export_warns_about_the_objects_of_teams(admin, shop):
 
 
 @pytest.mark.slow
-def test_an_id_from_level_5_selects_its_object_with_a_warning(tmp_path):
+def test_an_id_from_level_5_selects_its_object_unless_it_resembles_a_name(tmp_path):
     with start_control_nodes(tmp_path, *HOLD) as nodes:
         admin = Caller(nodes)
         Caller(nodes, "shop")
         assert put(nodes, "shop.token", "restApi", id="storefront", name="mine").code == "OK"
+        assert put(nodes, "shop.token", "restApi", id="x7k2m9q4zt", name="other").code == "OK"
         with restarted_without(nodes.processes[0], HOLD):
 
             def is_upgraded():
@@ -106,6 +107,8 @@ def test_an_id_from_level_5_selects_its_object_with_a_warning(tmp_path):
 
             eventually(is_upgraded, timeout=60)
             update = import_into(nodes, "storefront")
-            assert admin.cli(*update, "--fail-on-warnings")["ownerWarnings"] == ["api storefront belongs to team shop"]
+            assert "--team shop" in admin.failure(*update)
+            admin.cli(*update, "--team", "shop")
+            assert admin.cli(*import_into(nodes, "x7k2m9q4zt"))["ownerWarnings"] == ["api x7k2m9q4zt belongs to team shop"]
             own = admin.cli("api", "create", "storefront")["id"]
             assert own in admin.failure(*update)

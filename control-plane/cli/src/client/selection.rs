@@ -22,6 +22,9 @@ struct IdMatch {
     is_named_by_team: bool,
 }
 
+/// The longest run of consonants in a name.
+const CONSONANTS_MAX: usize = 4;
+
 impl Session {
     /// Resolves an ID or name to an ID.
     ///
@@ -46,6 +49,10 @@ impl Session {
         let object = format!("{} {named}", resource_kind.word);
         if reply.id_origin() == IdOrigin::Chosen {
             self.client.foreign_names.record(&object, named, reply, self.output);
+        } else if found.is_named_by_team && resembles_name(named) {
+            // Below level 6, the cluster did not record who chose an ID.
+            let reply = GetReply { protected_name: true, id_origin: IdOrigin::Chosen.into(), ..reply.clone() };
+            self.client.foreign_names.record(&object, named, &reply, self.output);
         } else if found.is_named_by_team {
             self.client.foreign_names.record_unverified_id(&object, &reply.team, self.output);
         }
@@ -121,4 +128,30 @@ fn ambiguous(resource_kind: &ResourceKind, name: &str, ids: &[String]) -> CliErr
     let word = resource_kind.word;
     let message = format!("{} {word}s are named {name}; use one of these IDs: {}", ids.len(), ids.join(", "));
     CliError::new(Exit::Usage, "ambiguous", message)
+}
+
+/// Returns whether an ID looks like words, perhaps with a number. About one generated ID in fifty does.
+fn resembles_name(id: &str) -> bool {
+    let words = id.trim_end_matches(|character: char| character.is_ascii_digit());
+    let is_vowel = |character: char| "aeiouy".contains(character);
+    words.chars().all(|character| character.is_ascii_lowercase())
+        && words.split(is_vowel).all(|consonants| consonants.len() <= CONSONANTS_MAX)
+        && 5 * words.matches(is_vowel).count() >= words.len()
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn words_resemble_a_name_and_most_generated_ids_do_not() {
+        for name in ["storefront", "billingapi", "orders2024", "prodapi001", "paymentsv2"] {
+            assert!(resembles_name(name), "{name}");
+        }
+        let ids = (0..10_000_u32).map(|seed| {
+            sluice_model::ids::id_from_random(sluice_model::Digest::of(&seed.to_le_bytes()).as_bytes(), 10)
+        });
+        let count = ids.filter(|id| resembles_name(id)).count();
+        assert!(count < 250, "{count}");
+    }
 }
