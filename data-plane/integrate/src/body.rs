@@ -2,6 +2,7 @@
 
 pub(crate) mod budget;
 pub(crate) mod buffer;
+mod closure;
 pub(crate) mod coding;
 pub(crate) mod compress;
 pub(crate) mod copy;

@@ -16,6 +16,7 @@ use bytes::{Buf as _, Bytes, BytesMut};
 use http::header::HeaderMap;
 use http_body::{Frame, SizeHint};
 
+use crate::body::closure;
 use crate::body::compress::Deflating;
 use crate::body::end_observer::EndObservers;
 use crate::body::idle_timer::IdleTimer;
@@ -323,9 +324,16 @@ impl Download {
     fn poll_more(&mut self, cx: &mut Context<'_>) -> Poll<Result<(), Fault>> {
         let Some(conn) = &mut self.conn else { return Poll::Ready(Ok(())) };
         conn.release_buffer();
+        let is_unframed = self.framing == Framing::UntilClose;
         let read = conn.poll_fill(cx).map(|result| match result {
-            // Many servers omit TLS's `close_notify`. The framing then decides whether the body is complete, as without TLS.
-            Err(error) if error.kind() == io::ErrorKind::UnexpectedEof => Ok(0),
+            Ok(0) if is_unframed => {
+                closure::record_orderly(&self.backend);
+                Ok(0)
+            }
+            // Without TLS's `close_notify`, the framing decides whether the body is complete, as it does without TLS.
+            Err(error) if error.kind() == io::ErrorKind::UnexpectedEof => {
+                if is_unframed && closure::is_cut(&self.backend) { Err(error) } else { Ok(0) }
+            }
             result => result,
         });
         match read {

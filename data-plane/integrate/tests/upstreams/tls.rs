@@ -193,19 +193,20 @@ fn addresses_can_be_named_by_certificates() {
 }
 
 #[test]
-fn without_close_notify_a_body_is_whole_only_if_it_has_no_other_framing() {
+fn without_close_notify_a_body_is_whole_only_if_it_has_no_other_framing_and_its_server_omits_the_alert() {
     let trusted = Authority::new();
     let file = CaFile::new("cut", &trusted.issuer.pem());
     let tls = UpstreamTls::load(SystemRoots::Ignored, std::slice::from_ref(&file.0)).unwrap();
     let acceptor = acceptor(trusted.sign(&named("localhost")));
     on_a_core(async {
+        let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
         for (response, sends_close_notify, expected) in [
             ("HTTP/1.1 200 OK\r\n\r\nhi", true, Ok((200, "hi".to_owned()))),
+            ("HTTP/1.1 200 OK\r\n\r\nh", false, Err(FaultKind::Reset)),
             ("HTTP/1.1 200 OK\r\n\r\nhi", false, Ok((200, "hi".to_owned()))),
             ("HTTP/1.1 200 OK\r\nContent-Length: 3\r\n\r\nhi", false, Err(FaultKind::Reset)),
             ("HTTP/1.1 200 OK\r\nTransfer-Encoding: chunked\r\n\r\n2\r\nhi\r\n", false, Err(FaultKind::Reset)),
         ] {
-            let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
             let upstreams = Upstreams::new(UpstreamSettings::default(), tls.clone());
             let proxy = proxy_to(Scheme::Https, "localhost", listener.local_addr().unwrap().port());
             let serve = async {
