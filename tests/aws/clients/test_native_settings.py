@@ -10,8 +10,8 @@ import pytest
 from aws_proxy import aws_proxy
 from files_support import document, write
 from harness import ACCOUNT, error_of, eventually, start_cluster
+from lambda_support import create_function, deploy
 from lambda_support import definition as function_api
-from lambda_support import deploy
 from migrate_support import Source, run
 from native_support import (
     AUTHORIZER_URI,
@@ -354,3 +354,16 @@ def test_a_file_removes_all_that_it_omits_except_the_defaults(objects):
     own = OBJECTS - {"Account", "Endpoint"}
     objects.apply({one: objects.plain_files[one] for one in own})
     assert objects.changes()[1] == {name for name in objects.initial if name[0] in own} - objects.named("defaults")
+
+
+def test_an_earlier_client_cannot_remove_a_destination_beside_a_reservation(cluster):
+    admin = pytest.importorskip("admin_grpc").PlaintextClient(cluster)
+    functions = cluster.client("lambda")
+    name = create_function(functions)["FunctionName"]
+    functions.put_function_concurrency(FunctionName=name, ReservedConcurrentExecutions=1)
+    destination = {"OnFailure": {"Destination": f"arn:aws:sqs:us-east-1:{ACCOUNT}:failed"}}
+    functions.put_function_event_invoke_config(FunctionName=name, DestinationConfig=destination)
+    stored = admin.ok("Config/Get", {"ref": {"kind": "KIND_FUNCTION", "ids": [name]}})["stored"]
+    del stored["document"]["function"]["eventInvokeConfigs"]["$LATEST"]["onFailure"]
+    put = {"document": stored["document"], "expectedVersion": stored["version"]}
+    assert "does not know and would remove" in admin.call("Config/Change", {"operations": [{"put": put}]}).text

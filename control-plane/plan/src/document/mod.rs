@@ -5,6 +5,7 @@ pub(crate) mod change;
 pub mod code;
 pub mod code_check;
 pub mod ids;
+pub(crate) mod lost_fields;
 pub mod patch;
 pub mod read;
 mod rejection;

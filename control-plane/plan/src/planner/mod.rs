@@ -41,6 +41,7 @@ use crate::{
     command::level::{level_fits, require_level},
     document::{
         ids::Ids,
+        lost_fields::level_of_lost_fields,
         patch,
         read::{self, Found},
         resource_kind::{KindLayout, ResourceKind, kind_of, level_of, ref_of},
@@ -276,7 +277,9 @@ impl<'a> Planner<'a> {
         let known_level = put.client_level.max(FOURTH);
         // A setting that the leader retains, such as an API's `defaults`, can hold the level up while another one is lost.
         let removes_unknown = || match (&stored.kind, &new.kind) {
-            (Some(stored), Some(new)) => level_of_removed(stored, new) > known_level,
+            (Some(stored), Some(new)) => {
+                level_of_removed(stored, new).max(level_of_lost_fields(stored, new)) > known_level
+            }
             _ => false,
         };
         if stored_level > known_level && (level(new) < stored_level || removes_unknown()) {
