@@ -189,7 +189,8 @@ macro_rules! with_kinds {
                 }, THIRD: $crate::function::needs_level_3, FOURTH: $crate::function::needs_level_4,
                 FIFTH: |function| function.recursive_loop.is_some(),
                 FIFTH: |function| function.reservation_caps_queues,
-                FIFTH: $crate::function::qualifier_settings::has_destinations],
+                FIFTH: $crate::function::qualifier_settings::has_destinations,
+                SIXTH: |function| function.incarnation != 0],
                 key: [function_name], id: Client, name: function_name, indexed: true,
                 read_only: ["functionName"],
             }

@@ -168,6 +168,7 @@ pub fn at_version(function: &Function, version: FunctionVersion) -> Function {
         lambda_settings: version.lambda_settings,
         layers: version.layers,
         region: function.region.clone(),
+        incarnation: function.incarnation,
         recursive_loop: function.recursive_loop.clone(),
         ..Function::default()
     }

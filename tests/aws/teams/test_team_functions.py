@@ -83,9 +83,11 @@ def test_a_team_without_processes_cannot_queue_events(gateway):
     assert "Rate Exceeded" in error_of(team.client("lambda").invoke, FunctionName=function, InvocationType="Event")[2]
 
 
-@pytest.mark.parametrize("change", ["move", "delete", "restore"])
+@pytest.mark.parametrize("change", ["move", "delete", "restore", "create again"])
 def test_a_queued_event_does_not_run_for_the_next_owner_of_the_name(gateway, events, tmp_path, change):
     bank, successor = gateway.team(), gateway.no_team
+    if change == "create again":
+        successor = bank
     gateway.cli("cluster", "backup", tmp_path / "backup")
     function = create_serial_function(bank, unique("refund"))
     gateway.wait()
@@ -95,7 +97,7 @@ def test_a_queued_event_does_not_run_for_the_next_owner_of_the_name(gateway, eve
     if change == "move":
         successor.assign(f"function/{function}")
     else:
-        if change == "delete":
+        if change != "restore":
             bank.client("lambda").delete_function(FunctionName=function)
         else:
             gateway.cli("cluster", "restore", tmp_path / "backup", "--yes")

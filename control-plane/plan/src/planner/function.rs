@@ -3,6 +3,7 @@
 pub(super) mod archives;
 mod dead_letter;
 mod event_source;
+mod history;
 pub(super) mod layer;
 mod logging;
 mod reservation;
@@ -47,6 +48,7 @@ impl Planner<'_> {
         }
         // A reservation can also be set below the level at which it caps queues.
         function.reservation_caps_queues &= self.view.level() >= level::FIFTH;
+        history::clear(&mut function);
         self.leveled(&mut function)?;
         // Validate before the lookup, because not every string is a valid row key.
         if !is_name(&function.function_name) {
@@ -55,6 +57,9 @@ impl Planner<'_> {
         let (before, expected) = self.present(&function, expected)?;
         if before.is_none() {
             check_function_name(self.view, &function.function_name)?;
+        }
+        if self.view.level() >= level::SIXTH {
+            history::record(&mut function, before.as_ref().map(|before| &before.document), self.now_ms);
         }
         let key = self.tools.secrets.credentials(self.view)?;
         let before = before.and_then(|before| key.open_variables(before.document));

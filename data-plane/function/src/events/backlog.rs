@@ -182,6 +182,11 @@ impl AsyncEvent {
         &self.function.document.function_name
     }
 
+    /// Distinguishes the event's function from others of its name.
+    pub(super) fn incarnation(&self) -> u64 {
+        self.function.document.incarnation
+    }
+
     /// Marks the event as accepted, now that it is durable in `file`.
     pub(super) fn accept(&mut self, file: EventFile) {
         self.state = State::Accepted;
@@ -233,9 +238,7 @@ impl AsyncEvent {
 
     /// Stores `completion`, so that a restart resumes the delivery instead of running the function again.
     pub(super) async fn save(&self, completion: &Completion) {
-        let version = &self.function.version;
-        let content =
-            record::encode(&self.owner, self.function_name(), version, &self.event, Some(completion), unix_time());
+        let content = record::encode(&self.owner, &self.function, &self.event, Some(completion), unix_time());
         if let (Some(file), Ok(content)) = (&self.file, content) {
             file.replace(content).await;
         }

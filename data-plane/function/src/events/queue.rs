@@ -4,7 +4,7 @@
 //! six hours. The invoked qualifier's current settings can lower both limits. Events are dispatched only a little ahead of the function's
 //! processes, so a long queue does not block its synchronous calls. The caller supplies the time.
 //!
-//! An event runs only while the owner for which it was accepted has its function.
+//! An event runs only while the owner for which it was accepted has its function, and never for a later function of that name.
 
 use std::collections::{HashMap, VecDeque};
 use std::sync::Arc;
@@ -61,11 +61,18 @@ pub(crate) struct QueuedEvent {
 /// The asynchronous events of all functions.
 #[derive(Debug, Default)]
 pub(crate) struct EventQueue {
-    functions: HashMap<(OwnerId, String), FunctionQueue>,
+    functions: HashMap<FunctionKey, FunctionQueue>,
     /// Failed events, each with the time of its next retry.
     delayed: Vec<(Instant, QueuedEvent)>,
     /// The completed events that the caller must deliver.
     pub(crate) deliveries: Vec<Delivery>,
+}
+
+#[derive(Debug, PartialEq, Eq, Hash)]
+struct FunctionKey {
+    owner: OwnerId,
+    name: String,
+    incarnation: u64,
 }
 
 #[derive(Debug, Default)]
@@ -160,8 +167,13 @@ impl QueuedEvent {
         AGE_MAX.saturating_sub(self.expires.saturating_duration_since(now))
     }
 
-    fn key(&self) -> (OwnerId, String) {
-        (self.accepted.owner.clone(), self.accepted.function_name().to_owned())
+    fn key(&self) -> FunctionKey {
+        let event = &self.accepted;
+        FunctionKey {
+            owner: event.owner.clone(),
+            name: event.function_name().to_owned(),
+            incarnation: event.incarnation(),
+        }
     }
 }
 
@@ -187,7 +199,9 @@ impl EventQueue {
                 // Decided once, so that no team can receive the event by creating a function later.
                 record.owner = found.as_ref().map_or_else(OwnerId::platform, |(owner, _)| owner.clone()).to_string();
             }
-            let found = found.filter(|(owner, _)| owner.as_str() == record.owner);
+            let found = found.filter(|(owner, function)| {
+                owner.as_str() == record.owner && function.document.incarnation == record.incarnation
+            });
             let remaining = AGE_MAX.saturating_sub(unix_now.saturating_sub(record.accepted));
             // An expired event that has a function is queued too, because it may have a dead-letter queue.
             if remaining.is_zero() && found.is_none() {
@@ -220,8 +234,10 @@ impl EventQueue {
         now: Instant,
     ) -> Vec<(Arc<LocalFunction>, QueuedEvent)> {
         let mut started = Vec::new();
-        for ((owner, name), queue) in &mut self.functions {
-            let Some((_, latest)) = current(name, LATEST).filter(|(present, _)| present == owner) else {
+        for (FunctionKey { owner, name, incarnation }, queue) in &mut self.functions {
+            let same = current(name, LATEST)
+                .filter(|(present, latest)| present == owner && latest.document.incarnation == *incarnation);
+            let Some((_, latest)) = same else {
                 queue.discard_orphaned(now);
                 continue;
             };

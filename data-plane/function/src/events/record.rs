@@ -3,6 +3,7 @@
 //! It contains a digest of the rest, a line of JSON, and the payload. Its name is `ID.FAILURES.RETRY_MS`, so a failed attempt is recorded
 //! by a rename, which is atomic and needs no space for the payload. IDs sort in the order of acceptance.
 
+use std::num::NonZeroU64;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 use std::time::{Duration, SystemTime, UNIX_EPOCH};
@@ -10,6 +11,7 @@ use std::time::{Duration, SystemTime, UNIX_EPOCH};
 use bytes::Bytes;
 use http::HeaderValue;
 use serde::{Deserialize, Serialize};
+use sluice_compile::LocalFunction;
 use sluice_model::{Digest, owner::OwnerId};
 use sluice_pipeline::LocalEvent;
 
@@ -22,6 +24,9 @@ struct Header {
     #[serde(default)]
     owner: String,
     function: String,
+    /// Level 6.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    incarnation: Option<NonZeroU64>,
     version: String,
     accepted_ms: u64,
     request_id: String,
@@ -41,6 +46,7 @@ pub(crate) struct Record {
     /// The ID of the function's owner at the time of acceptance. Empty if release 0.3.0 accepted the event.
     pub(crate) owner: String,
     pub(crate) function: String,
+    pub(crate) incarnation: u64,
     pub(crate) version: String,
     pub(crate) event: LocalEvent,
     pub(crate) failures: usize,
@@ -66,16 +72,16 @@ pub(super) fn path_after_failure(path: &Path, failures: usize, retry: Duration) 
 
 pub(super) fn encode(
     owner: &OwnerId,
-    function: &str,
-    version: &str,
+    function: &LocalFunction,
     event: &LocalEvent,
     completion: Option<&Completion>,
     now: Duration,
 ) -> serde_json::Result<Vec<u8>> {
     let mut content = serde_json::to_vec(&Header {
         owner: owner.to_string(),
-        function: function.to_owned(),
-        version: version.to_owned(),
+        function: function.document.function_name.clone(),
+        incarnation: NonZeroU64::new(function.document.incarnation),
+        version: function.version.to_string(),
         accepted_ms: now.as_millis() as u64,
         request_id: event.request_id.clone(),
         trace_id: event.trace_id.clone(),
@@ -97,6 +103,7 @@ pub(super) fn decode(path: &Path, bytes: &[u8]) -> Option<Record> {
     let Header {
         owner,
         function,
+        incarnation,
         version,
         accepted_ms,
         request_id,
@@ -113,6 +120,7 @@ pub(super) fn decode(path: &Path, bytes: &[u8]) -> Option<Record> {
         path: path.to_owned(),
         owner,
         function,
+        incarnation: incarnation.map_or(0, NonZeroU64::get),
         version,
         event: LocalEvent { payload, request_id, trace_id, stage, qualifier, client_context, chunks: None },
         completion,
@@ -147,12 +155,22 @@ mod tests {
             client_context: Some(HeaderValue::from_static("{}")),
             chunks: None,
         };
+        let function = LocalFunction {
+            digest: Digest::of(b"mail"),
+            document: sluice_proto::model::Function {
+                function_name: "mail".into(),
+                incarnation: 3,
+                ..Default::default()
+            },
+            account: sluice_model::aws_account::AwsAccount::default(),
+            version: "7".into(),
+        };
         let bytes =
-            encode(&OwnerId::for_new_team("shop", "1"), "mail", "7", &event, None, Duration::from_secs(5)).unwrap();
+            encode(&OwnerId::for_new_team("shop", "1"), &function, &event, None, Duration::from_secs(5)).unwrap();
         let path = path_after_failure(&new_path(Path::new("a.b")), 2, Duration::from_secs(9));
         let record = decode(&path, &bytes).unwrap();
         assert_eq!(format!("{:?}", record.event), format!("{event:?}"));
-        assert_eq!(record.owner, "shop.1");
+        assert_eq!((&*record.owner, record.incarnation), ("shop.1", 3));
         assert_eq!(
             (&*record.version, record.failures, record.accepted.as_secs(), record.retry.as_secs()),
             ("7", 2, 5, 9)

@@ -139,9 +139,7 @@ impl Writer {
             self.directory.ancestors().skip(1).take(2).try_for_each(sync)?;
         }
         let mut file = OpenOptions::new().write(true).create_new(true).mode(0o600).open(path)?;
-        let name = event.function_name();
-        let version = &event.function.version;
-        file.write_all(&record::encode(&event.owner, name, version, &event.event, None, unix_time())?)?;
+        file.write_all(&record::encode(&event.owner, &event.function, &event.event, None, unix_time())?)?;
         Ok(file)
     }
 

@@ -312,6 +312,7 @@ fn comparable(mut function: Function) -> Function {
         last_modified: None,
         read_only_from_version: None,
         reservation_caps_queues: false,
+        incarnation: 0,
         ..function
     }
 }

@@ -121,7 +121,8 @@ impl DeliveryTask {
     /// Returns `$LATEST` and the credentials that it may use, while the event's owner has the function.
     fn current_function(&self) -> Option<(Arc<LocalFunction>, Credentials)> {
         let view = self.owner_view()?;
-        Some((view.function_version(self.event.function_name(), LATEST)?, view.credentials().clone()))
+        let latest = view.function_version(self.event.function_name(), LATEST)?;
+        (latest.document.incarnation == self.event.incarnation()).then(|| (latest, view.credentials().clone()))
     }
 
     fn owner_view(&self) -> Option<OwnerSnapshot> {
