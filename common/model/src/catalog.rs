@@ -190,7 +190,7 @@ macro_rules! with_kinds {
                 FIFTH: |function| function.recursive_loop.is_some(),
                 FIFTH: |function| function.reservation_caps_queues,
                 FIFTH: $crate::function::qualifier_settings::has_destinations,
-                SIXTH: |function| function.incarnation != 0],
+                SIXTH: |function| function.incarnation != 0 || !function.former_log_groups.is_empty()],
                 key: [function_name], id: Client, name: function_name, indexed: true,
                 read_only: ["functionName"],
             }

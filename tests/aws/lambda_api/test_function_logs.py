@@ -10,6 +10,7 @@ import sys
 from concurrent.futures import ThreadPoolExecutor
 
 import pytest
+from botocore.exceptions import ClientError
 from files_support import document, write
 from harness import archive, error_of, eventually
 from lambda_support import ROLE, create_function, invoke, unique
@@ -256,6 +257,26 @@ def test_events_stay_in_the_group_of_their_version(cluster):
     cluster.client("logs").create_log_group(logGroupName=first)
     cluster.client("logs").delete_log_group(logGroupName=first)
     assert (started(first), started(second)) == ([], [latest])
+
+
+def test_events_stay_in_a_group_that_their_function_has_left(cluster):
+    first, second = unique("/first"), unique("/second")
+    function = Function(cluster, LoggingConfig={"LogGroup": first})
+    earlier = function.run({"quiet": True})[0]
+    function.client.update_function_configuration(FunctionName=function.name, LoggingConfig={"LogGroup": second})
+    invoke(function.client, function.name, {"quiet": True})
+
+    def check():
+        try:
+            found = events(cluster, first, filterPattern="START")
+        except ClientError:
+            # The data node has not shipped them yet.
+            found = []
+        assert [event["message"].split()[2] for event in found] == [earlier]
+
+    eventually(check)
+    cluster.client("logs").create_log_group(logGroupName=first)
+    check()
 
 
 def applying(cluster, directory, **spec):

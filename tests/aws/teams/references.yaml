@@ -63,6 +63,7 @@ documents:
   EventSourceMapping: { reference: event_source_arn, part: qualifier, value: uuid function_response_types tags }
   Function:
     reference: credential policy
+    setting: former_log_groups
     outside: endpoint
     part: event_invoke_configs provisioned_concurrency_configs
     value: function_name description tags runtime handler sealed_variables versions aliases region recursive_loop

@@ -93,9 +93,13 @@ pub(super) fn declare_levels(operation: &mut Operation) {
 /// allows them, so a write that carries one is valid at a lower level too.
 fn level_of_settings(kind: &document::Kind) -> u32 {
     match kind {
-        document::Kind::Function(function) => {
-            model::Function { reservation_caps_queues: false, incarnation: 0, ..function.clone() }.level_needed()
+        document::Kind::Function(function) => model::Function {
+            reservation_caps_queues: false,
+            incarnation: 0,
+            former_log_groups: Default::default(),
+            ..function.clone()
         }
+        .level_needed(),
         document::Kind::Alarm(alarm) => model::Alarm { publishes_to_topics: None, ..alarm.clone() }.level_needed(),
         kind => match_document!(kind, document => document.level_needed()),
     }

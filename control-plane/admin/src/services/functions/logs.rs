@@ -60,7 +60,7 @@ pub(super) async fn log_events<R: Replica>(
     let view = fresh_view(&admin.replica, call, false).await?;
     let function = read::find::<Function>(&view, std::slice::from_ref(&name)).map(|found| found.document);
     // Scanning the logs of all existing functions would take too long.
-    request.except_functions = if name.is_empty() { function_names(&view) } else { Vec::new() };
+    request.except_functions = if name.is_empty() { functions_outside(&view, &request.log_group) } else { Vec::new() };
     drop(view);
     let stored = stored_events(admin, call, request.clone()).await;
     let is_stored = matches!(stored, Some(Ok(_)));
@@ -115,9 +115,11 @@ pub(super) async fn log_events<R: Replica>(
     Ok(reply)
 }
 
-fn function_names(view: &StateView) -> Vec<String> {
-    let rows = view.list::<&str>(Table::Function, &[], None, usize::MAX - 1).items;
-    rows.into_iter().map(|(key, _)| key.concat()).collect()
+/// Returns the names of the functions whose events in `group`, if they have any, are in a stream of their own.
+fn functions_outside(view: &StateView, group: &str) -> Vec<String> {
+    let functions = read::all::<Function>(view).into_iter();
+    let outside = functions.filter(|function| !function.former_log_groups.contains_key(group));
+    outside.map(|function| function.function_name).collect()
 }
 
 /// Returns the IDs of the caller and of the owners that may use a log group. Others can have chosen its name before it was created.

@@ -17,10 +17,12 @@ use crate::{
     services::{complete_read::read_complete, listing::Order},
 };
 
-/// Returns whether `group` is a function's default group and has events. As on AWS, such a group outlives its function.
+/// Returns whether `group` has events of a function that no longer uses it. As on AWS, the group outlives that use.
 pub(super) async fn has_function_events(admin: &AdminClient, group: &str) -> Result<bool> {
-    let Some(name) = group.strip_prefix(FUNCTION_GROUP_PREFIX) else { return Ok(false) };
-    let mut reader = FunctionReader::new(admin, name, group, &StreamFilter::All);
+    let mut reader = match group.strip_prefix(FUNCTION_GROUP_PREFIX) {
+        Some(name) => FunctionReader::new(admin, name, group, &StreamFilter::All),
+        None => FunctionReader::for_deleted(admin, group, &StreamFilter::All),
+    };
     loop {
         let (page, next_ms) = reader.next_page().await?;
         if !page.is_empty() || next_ms.is_none() {

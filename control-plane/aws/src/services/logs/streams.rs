@@ -27,7 +27,7 @@ pub(super) enum Stream {
     Stage { log: Log, api_id: String, stage: String },
     /// The events that all processes of a function wrote to `group`.
     Function { name: String, group: String },
-    /// The events that functions wrote to `group` before they were deleted.
+    /// The events that functions wrote to `group` before they were deleted, or moved to another group.
     DeletedFunctions { group: String },
 }
 

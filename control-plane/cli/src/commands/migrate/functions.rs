@@ -313,6 +313,7 @@ fn comparable(mut function: Function) -> Function {
         read_only_from_version: None,
         reservation_caps_queues: false,
         incarnation: 0,
+        former_log_groups: Default::default(),
         ..function
     }
 }
