@@ -19,6 +19,8 @@ use crate::{AwsAccount, CredentialKey, level::leveled};
 pub const MASK: &str = "***";
 /// The qualifier that selects a function's current code and configuration.
 pub const LATEST: &str = "$LATEST";
+/// The most functions with pending events that a data node reports.
+pub const FUNCTIONS_WITH_EVENTS_MAX: usize = 32;
 
 /// The prefixes of the runtime IDs that every feature level supports.
 pub(crate) const FIRST_RUNTIMES: [&str; 3] = ["nodejs", "python", "provided"];

@@ -359,7 +359,13 @@ class Lab:
         assert not self.admin.ok("Fleet/Wait", {"staleTimeoutMs": 30_000}).get("staleNodes")
 
     def move(self, created, owner, **options):
-        return self.admin.call("Teams/Assign", {"team": owner.team or "", "objects": created.objects, **options})
+        def attempt():
+            result = self.admin.call("Teams/Assign", {"team": owner.team or "", "objects": created.objects, **options})
+            # An event counts as pending until its data node's next report.
+            assert "pending events" not in result.text
+            return result
+
+        return eventually(attempt)
 
     def force_move(self, created, owner):
         result = self.move(created, owner, force=True)

@@ -108,6 +108,22 @@ def test_a_queued_event_does_not_run_for_the_next_owner_of_the_name(gateway, eve
     assert events.wait_for("own") == ["running", "own"]
 
 
+def test_a_function_with_pending_events_moves_only_by_force(gateway, events):
+    bank = gateway.team()
+    busy, idle = (create_serial_function(bank, unique("refund")) for _ in range(2))
+    gateway.wait()
+    events.send(bank, busy, "running")
+    events.wait_for("running")
+
+    def is_refused():
+        assert "pending events" in gateway.nodes.run("team", "assign", "none", f"function/{busy}", "--dry-run").stderr
+
+    eventually(is_refused)
+    gateway.cli("team", "assign", "none", f"function/{idle}")
+    events.release()
+    eventually(lambda: gateway.cli("team", "assign", "none", f"function/{busy}"))
+
+
 def test_a_waiting_call_starts_no_process_once_another_owner_has_the_name(gateway, events):
     shop = gateway.team("--max-function-processes", "1")
     busy, function, last = (create_serial_function(shop, unique("f")) for _ in range(3))

@@ -2,6 +2,7 @@
 
 use std::{collections::BTreeSet, fmt, sync::Arc};
 
+use sluice_model::function::FUNCTIONS_WITH_EVENTS_MAX;
 use sluice_model::{codes, level::FOURTH};
 use sluice_plan::{error, planner::FunctionHosts};
 use sluice_proto::{
@@ -40,6 +41,17 @@ impl FunctionHosts for ConnectedHosts {
         let nodes = self.0.nodes().into_iter().filter(|node| connected.contains(&node.id));
         nodes.filter_map(|node| Some((node.id, node.health?.function_runtimes?))).collect()
     }
+}
+
+/// Returns the ID of a data node that may have asynchronous events of the function `name`.
+pub(crate) fn node_with_events<'a>(nodes: &'a [NodeLine], name: &str) -> Option<&'a str> {
+    let may_have_events = |node: &&NodeLine| {
+        let listed = node.health.as_ref().map_or(&[][..], |health| &health.functions_with_events);
+        // An absent node, or one of an earlier release, has only the count.
+        let is_incomplete = listed.is_empty() || listed.len() >= FUNCTIONS_WITH_EVENTS_MAX;
+        node.pending_events > 0 && (is_incomplete || listed.iter().any(|listed| listed == name))
+    };
+    nodes.iter().find(may_have_events).map(|node| node.id.as_str())
 }
 
 /// Returns whether a node has yet to report its runtimes. It first has to probe its interpreters. Nodes below level 4 may never report.

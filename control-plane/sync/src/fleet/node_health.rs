@@ -3,7 +3,7 @@
 use std::time::{SystemTime, UNIX_EPOCH};
 
 use sluice_model::event_source;
-use sluice_model::function::qualifier_settings::PROVISIONING_REPORTS_MAX;
+use sluice_model::function::{FUNCTIONS_WITH_EVENTS_MAX, qualifier_settings::PROVISIONING_REPORTS_MAX};
 use sluice_proto::{admin::NodeHealth, sync::Beat};
 
 /// The maximum length of each error message in a data node's health status, so that the status of all nodes fits in one gRPC message.
@@ -31,6 +31,7 @@ pub(super) fn from_beat(beat: &Beat, previous: Option<&NodeHealth>, now: SystemT
         ids.retain(|id| id.len() <= RUNTIME_BYTES_MAX);
         ids.truncate(RUNTIMES_MAX);
     }
+    health.functions_with_events.truncate(FUNCTIONS_WITH_EVENTS_MAX);
     health.provisioning.truncate(PROVISIONING_REPORTS_MAX);
     for text in [
         &mut health.last_good_error,
@@ -41,6 +42,7 @@ pub(super) fn from_beat(beat: &Beat, previous: Option<&NodeHealth>, now: SystemT
     ]
     .into_iter()
     .chain(health.open_breakers.iter_mut())
+    .chain(health.functions_with_events.iter_mut())
     .chain(
         health
             .provisioning

@@ -9,7 +9,10 @@ use std::time::Duration;
 
 use bytes::Bytes;
 use sluice_compile::LocalFunction;
-use sluice_model::{function::LATEST, owner::OwnerId};
+use sluice_model::{
+    function::{FUNCTIONS_WITH_EVENTS_MAX, LATEST},
+    owner::OwnerId,
+};
 use sluice_pipeline::{LocalEvent, NotQueued};
 use sluice_telemetry::{Counter, Gauge, Metrics, metric};
 use tracing::warn;
@@ -99,6 +102,11 @@ impl Backlog {
     /// Returns the number of events that are not finished.
     pub fn pending(&self) -> usize {
         self.usage().events()
+    }
+
+    /// Returns the names of up to [`FUNCTIONS_WITH_EVENTS_MAX`] functions that have such events.
+    pub fn functions(&self) -> Vec<String> {
+        self.usage().functions().into_iter().take(FUNCTIONS_WITH_EVENTS_MAX).map(str::to_owned).collect()
     }
 
     /// Waits until no event is pending and no batch from a queue is running. Cancel-safe.

@@ -1,6 +1,6 @@
 //! Divides the capacity of the event queue among owners.
 
-use std::collections::HashMap;
+use std::collections::{BTreeSet, HashMap};
 
 use sluice_model::{fair_share::FairShare, owner::OwnerId};
 
@@ -47,6 +47,11 @@ impl Usage {
 
     pub(super) fn events(&self) -> usize {
         self.events.total() as usize
+    }
+
+    /// Returns the sorted names of the functions that have events.
+    pub(super) fn functions(&self) -> BTreeSet<&str> {
+        self.by_function.keys().map(|(_, name)| name.as_str()).collect()
     }
 
     /// Counts an event and returns true, unless it would exceed a limit.

@@ -90,7 +90,10 @@ impl Drain {
     /// Publishes the number of pending asynchronous function invocations, which are lost if this node never returns.
     pub(crate) fn report_events(&self, health: &watch::Sender<NodeHealth>) {
         if let Some((backlog, _)) = &self.events {
-            health.send_modify(|health| health.pending_events = backlog.pending() as u64);
+            health.send_modify(|health| {
+                health.pending_events = backlog.pending() as u64;
+                health.functions_with_events = backlog.functions();
+            });
         }
     }
 

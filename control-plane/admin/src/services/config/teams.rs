@@ -20,8 +20,8 @@ use sluice_plan::{
 };
 use sluice_proto::{
     admin::{
-        AssignObjectsRequest, ListTeamObjectsReply, ListTeamObjectsRequest, ShareObjectsRequest, TeamObjectRef,
-        TeamObjectsReply,
+        AssignObjectsRequest, ListTeamObjectsReply, ListTeamObjectsRequest, NodeLine, ShareObjectsRequest,
+        TeamObjectRef, TeamObjectsReply,
     },
     raft::{RequestId, RowChange, Table},
 };
@@ -31,7 +31,7 @@ use tonic::{Request, Response, Status};
 use self::objects::{describe, list, table_named};
 use crate::{
     access::call::Call,
-    node::{blocking::run_blocking, replica::Replica},
+    node::{blocking::run_blocking, function_hosts::node_with_events, replica::Replica},
     proposal::{
         guards::PlannedChange,
         propose,
@@ -49,6 +49,19 @@ pub(super) const BATCH_ROWS: usize = 2_000;
 /// The number of changed objects that a response lists.
 const LISTED_OBJECTS_MAX: usize = 1_000;
 
+/// An asynchronous event runs only for the owner that accepted it, so a move would discard it.
+fn reject_pending_events(transfer: &Transfer, nodes: &[NodeLine]) -> Result<(), AdminError> {
+    for ObjectId { id: name, .. } in transfer.objects.keys().filter(|object| object.table == Table::Function) {
+        if let Some(node) = node_with_events(nodes, name) {
+            return Err(AdminError::conflict(format!(
+                "data node {node} may have pending events or dead letters of function {name}, which the move would discard; let \
+                 them finish, or pass --force"
+            )));
+        }
+    }
+    Ok(())
+}
+
 #[tonic::async_trait]
 impl<R: Replica> teams_server::Teams for Admin<R> {
     async fn assign(&self, request: Request<AssignObjectsRequest>) -> Result<Response<TeamObjectsReply>, Status> {
@@ -56,12 +69,17 @@ impl<R: Replica> teams_server::Teams for Admin<R> {
         let message = request.into_inner();
         let id = self.request_id(&call, &message.request_id, &message)?;
         let id = (!message.dry_run).then_some(id);
+        let nodes = self.sessions.nodes();
         let reply = transfer(self, &call, id, move |view, key| {
             let mut objects = resolve(view, key, &message.objects)?;
             add_nested_stacks(view, &mut objects)?;
             objects.extend(stack_resources(view, &objects));
             let stacks = links_with_imports(view, key);
-            Transfer::assign_with_stacks(view, objects, &message, &stacks)
+            let transfer = Transfer::assign_with_stacks(view, objects, &message, &stacks)?;
+            if !message.force {
+                reject_pending_events(&transfer, &nodes)?;
+            }
+            Ok(transfer)
         });
         Ok(Response::new(reply.await?))
     }
