@@ -8,7 +8,7 @@ use std::{io::Result, path::Path};
 use prost_build::Config;
 
 /// Document fields that never appear in JSON: they are bookkeeping, not configuration.
-const HIDDEN: [&str; 9] = [
+const HIDDEN: [&str; 10] = [
     "level",
     "sealed_value",
     "value_hash",
@@ -16,6 +16,7 @@ const HIDDEN: [&str; 9] = [
     "read_only_from_version",
     "publishes_to_topics",
     "reservation_caps_queues",
+    "signed_region",
     "former_log_groups",
     "incarnation",
 ];

@@ -263,7 +263,8 @@ macro_rules! with_kinds {
                         || alarm.evaluate_low_sample_count_percentile.is_some()
                         || !alarm.dimension_order.is_empty()
                 }, THIRD: $crate::check::alarm::has_level_3_metric, FOURTH: $crate::check::alarm::has_level_4_metric,
-                FIFTH: $crate::check::alarm::cloudwatch::needs_level_5],
+                FIFTH: $crate::check::alarm::cloudwatch::needs_level_5,
+                SIXTH: |alarm| !alarm.signed_region.is_empty()],
                 key: [alarm_name], id: Client, name: alarm_name, indexed: true,
                 read_only: ["alarmName", "alarmConfigurationUpdatedTimestamp"],
             }

@@ -36,7 +36,7 @@ NOT_SETTINGS = {
     "updatedDate",
     "each import derives it from its file": "trailingSlashPaths",
     "it is only an input": "expiresInSeconds",
-    "AWS's API sets it": "allowMissingBackends basePathPosition dimensionOrder region sha256",
+    "AWS's API sets it": "allowMissingBackends basePathPosition dimensionOrder region sha256 signedRegion",
     "AWS has it in another form": "documentation routeResponses mappings issuers defaultAlgorithms loadBalancerArns network certificateId lambdaSettings "
     "eventInvokeConfigs acme",
     "it is an alternative to the archive that AWS's API sends": "directory",

@@ -257,3 +257,16 @@ def test_both_apis_manage_the_same_alarms(cluster, tmp_path):
     cluster.cli("apply", "-f", file)
     found = describe(cloudwatch, name)
     assert (found["Threshold"], found["Period"], found["Dimensions"]) == (7, 20, dimensions(ApiName="later"))
+
+
+def test_another_region_cannot_overwrite_or_delete_an_alarm(cluster):
+    here, there = (cluster.client("cloudwatch", region_name=region) for region in (REGION, "eu-west-1"))
+    members = alarm(Threshold=1)
+    name = members["AlarmName"]
+    here.put_metric_alarm(**members)
+    cluster.cli("alarm", "set", name, "--threshold", "2")
+    assert REGION in str(error_of(there.put_metric_alarm, **members))
+    assert REGION in str(error_of(there.delete_alarms, AlarmNames=[name]))
+    assert here.describe_alarms(AlarmNames=[name])["MetricAlarms"][0]["Threshold"] == 2
+    here.delete_alarms(AlarmNames=[name])
+    there.put_metric_alarm(**members)

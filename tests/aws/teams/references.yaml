@@ -31,7 +31,7 @@ documents:
     reference: dimensions
     outside: alarm_actions ok_actions insufficient_data_actions
     value: alarm_name alarm_description metric_name statistic extended_statistic comparison_operator treat_missing_data signing_secret tags
-      namespace unit evaluate_low_sample_count_percentile dimension_order
+      namespace unit evaluate_low_sample_count_percentile dimension_order signed_region
   ApiDefaults: { value: authorization_scopes request_headers response_headers }
   ApiKey: { inert: stage_keys, value: id name description customer_id value sealed_value value_hash tags last_used_day }
   ApiMapping: { reference: api_id, part: stage, value: id base_path }

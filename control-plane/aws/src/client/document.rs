@@ -100,7 +100,9 @@ fn level_of_settings(kind: &document::Kind) -> u32 {
             ..function.clone()
         }
         .level_needed(),
-        document::Kind::Alarm(alarm) => model::Alarm { publishes_to_topics: None, ..alarm.clone() }.level_needed(),
+        document::Kind::Alarm(alarm) => {
+            model::Alarm { publishes_to_topics: None, signed_region: String::new(), ..alarm.clone() }.level_needed()
+        }
         kind => match_document!(kind, document => document.level_needed()),
     }
 }

@@ -13,7 +13,7 @@ use sluice_proto::model::Diagnostic;
 use crate::error::fault;
 
 /// Internal fields that clients never see. Must match those that the `sluice-proto` build script hides.
-const HIDDEN: [&str; 9] = [
+const HIDDEN: [&str; 10] = [
     "level",
     "sealed_value",
     "value_hash",
@@ -21,6 +21,7 @@ const HIDDEN: [&str; 9] = [
     "read_only_from_version",
     "publishes_to_topics",
     "reservation_caps_queues",
+    "signed_region",
     "former_log_groups",
     "incarnation",
 ];

@@ -25,7 +25,11 @@ impl Planner<'_> {
         }
         let mut alarm = self.sealed_alarm(alarm)?;
         alarm.alarm_configuration_updated_timestamp = Some(seconds(self.now_ms));
-        let (_, expected) = self.present(&alarm, expected)?;
+        let (before, expected) = self.present(&alarm, expected)?;
+        if let Some(before) = before.filter(|_| alarm.signed_region.is_empty()) {
+            alarm.signed_region = before.document.signed_region;
+            self.leveled(&mut alarm)?;
+        }
         let rows = vec![self.row(&alarm, Vec::new(), expected)?];
         let mut warnings = Vec::from_iter(self.not_there(&alarm));
         warnings.extend(crate::links::alarm::action_warnings(self.view, &alarm).into_iter().map(Diagnostic::from));
@@ -95,6 +99,9 @@ impl Planner<'_> {
         // Earlier releases stored topics without notifying them, so an upgrade alone must not start to.
         let may_publish = alarm.publishes_to_topics != Some(false) && self.view.level() >= level::FIFTH;
         alarm.publishes_to_topics = (may_publish && has_topic(&alarm)).then_some(true);
+        if self.view.level() < level::SIXTH {
+            alarm.signed_region.clear();
+        }
         self.leveled(&mut alarm)?;
         // Validate before the secret is encrypted.
         checked(&alarm)?;

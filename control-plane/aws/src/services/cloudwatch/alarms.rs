@@ -121,11 +121,18 @@ async fn put(call: Call) -> Result<()> {
     }
     let input: PutInput = call.input.members()?;
     let name = input.alarm_name.clone();
-    let requested = input.into_document()?;
+    let requested = Alarm { signed_region: call.region.clone().unwrap_or_default(), ..input.into_document()? };
     let build = |current: Option<Alarm>| -> Result<Alarm> {
         let mut alarm = requested.clone();
         let has_secret = current.as_ref().is_some_and(|current| current.signing_secret.is_some());
         if let Some(current) = current {
+            if is_in_other_region(&current, &call) {
+                let region = &current.signed_region;
+                let message = format!(
+                    "The alarm {name} exists in {region}, and names are unique in the cluster. Put the region in the name."
+                );
+                return Err(validation(message).into());
+            }
             // AWS ignores the tags of a request that updates an alarm.
             alarm.tags = current.tags;
         }
@@ -138,6 +145,10 @@ async fn put(call: Call) -> Result<()> {
         Ok(alarm)
     };
     call.admin.upsert_named(&name, build).await.map(drop)
+}
+
+fn is_in_other_region(alarm: &Alarm, call: &Call) -> bool {
+    !alarm.signed_region.is_empty() && call.region.as_ref().is_some_and(|region| *region != alarm.signed_region)
 }
 
 /// Applies an operation to all named alarms in one change. As on AWS, unknown names are ignored.
@@ -157,9 +168,14 @@ async fn change_all(call: &Call, operation: impl Fn(Versioned<Alarm>) -> admin::
     loop {
         let mut operations = Vec::new();
         for name in &names {
-            if let Some(alarm) = call.admin.find_named(name).await? {
-                operations.push(operation(alarm));
+            let Some(alarm) = call.admin.find_named(name).await? else { continue };
+            if is_in_other_region(&alarm.document, call) {
+                let region = &alarm.document.signed_region;
+                return Err(
+                    validation(format!("The alarm {name} is in {region}; send the request to that region.")).into()
+                );
             }
+            operations.push(operation(alarm));
         }
         if operations.is_empty() {
             return Ok(());

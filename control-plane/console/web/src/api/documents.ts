@@ -67,6 +67,7 @@ export function toDraft(kind: KindName, value: Message): JsonObject {
   delete draft.readOnlyFromVersion;
   delete draft.reservationCapsQueues;
   delete draft.publishesToTopics;
+  delete draft.signedRegion;
   delete draft.formerLogGroups;
   delete draft.incarnation;
   return draft;
