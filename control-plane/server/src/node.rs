@@ -29,6 +29,8 @@ use crate::{
 const LEADER_TRANSFER_TIMEOUT: Duration = Duration::from_secs(2);
 /// How long shutdown waits for calls from other control nodes to finish, after all other tasks have stopped.
 const PEER_DRAIN_TIMEOUT: Duration = Duration::from_millis(500);
+/// How long shutdown waits for the audit entries of rejected calls, which need a leader.
+const AUDIT_FLUSH_TIMEOUT: Duration = Duration::from_secs(1);
 /// The polling interval for readiness.
 const READY_INTERVAL: Duration = Duration::from_millis(10);
 
@@ -146,6 +148,8 @@ impl ControlNode {
 
     /// Stops gracefully: transfers leadership, waits up to the drain timeout for calls in flight, and closes the storage.
     pub async fn shutdown(mut self) {
+        // The first flush lets a batch in flight finish before its task is cancelled.
+        let _ = timeout(AUDIT_FLUSH_TIMEOUT, self.services.flush_audit()).await;
         self.hand_over().await;
         self.stops.all_but_peers.cancel();
         let tasks = &mut self.tasks;
@@ -159,6 +163,7 @@ impl ControlNode {
         if drained.await.is_err() {
             info!("the shutdown timeout expired; aborted requests in flight");
         }
+        let _ = timeout(AUDIT_FLUSH_TIMEOUT, self.services.flush_audit()).await;
         self.stops.peers.cancel();
         // Peers leave their connections open, so wait only long enough for their last calls to finish.
         let _ = timeout(PEER_DRAIN_TIMEOUT, async { while tasks.join_next().await.is_some() {} }).await;

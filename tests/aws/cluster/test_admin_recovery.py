@@ -34,3 +34,20 @@ def test_a_control_nodes_directory_issues_an_audited_admin_token(tmp_path):
         assert entry["actor"] == f"node:{follower['nodeId']}"
         # Not even an admin's token replaces the node's certificate.
         assert AdminClient(nodes, token).call("OperatorRecovery/CreateAdmin", {"name": "other"}).code == "PERMISSION_DENIED"
+
+
+def test_a_stopping_node_records_its_last_denied_calls(tmp_path):
+    with start_control_nodes(tmp_path) as nodes:
+        nodes.join_node()
+        nodes.join_node()
+        viewer = nodes.create_operator("curious", "viewer")
+        follower = (nodes.leader() + 1) % 3
+        url = "https://" + nodes.cli("cluster", "status")["members"][follower]["publicAddress"]
+        denied = subprocess.run(
+            [SLUICE, "--control", url, "--ca-file", nodes.ca_file, "--token-file", viewer, "key", "create", "denied"],
+            capture_output=True, text=True, timeout=120, check=False,
+        )
+        assert denied.returncode != 0 and "viewer" in denied.stderr, denied.stderr
+        nodes.processes[follower].terminate()
+        nodes.processes[follower].wait()
+        assert any(entry["outcome"] == "denied" and "curious" in entry["actor"] for entry in nodes.cli("audit", "list")["items"])

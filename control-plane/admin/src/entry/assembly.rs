@@ -195,6 +195,11 @@ impl Services {
         self.recorder.clone().write(self.admin.replica.clone(), self.admin.about.node_id.clone())
     }
 
+    /// Writes the rejected calls that [`Self::write_audit`] is still collecting.
+    pub async fn flush_audit(&self) {
+        self.recorder.flush(&self.admin.replica, &self.admin.about.node_id).await;
+    }
+
     /// Returns the layer that lets this node catch up with the leader before rejecting an unknown token. The entry point includes this
     /// layer.
     pub fn newcomer_layer(&self) -> NewcomerLayer {

@@ -1,7 +1,7 @@
 //! Batches the audit entries of rejected calls and proposes them.
 //!
 //! A node proposes at most one command of 32 entries every two seconds. Identical calls become one entry with a count, and
-//! the overflow is counted in the next entry. Pending entries are lost when the node stops.
+//! the overflow is counted in the next entry. A stopping node proposes the pending entries at once.
 
 use std::{
     collections::BTreeMap,
@@ -12,7 +12,7 @@ use std::{
 use sluice_model::limits::{RECORDED_CALLS_MAX, TIME_AHEAD_MS_MAX};
 use sluice_proto::raft::{AuditEntry, Stamp};
 use sluice_telemetry::{Counter, Metrics, bound, metric};
-use tokio::sync::Notify;
+use tokio::sync::{Notify, Semaphore};
 use tracing::debug;
 
 use crate::{node::replica::Replica, proposal::propose, services::audit::record};
@@ -28,6 +28,8 @@ const REMOVED_NODE_INTERVAL: Duration = Duration::from_secs(3_600);
 pub(crate) struct Recorder {
     waiting: Arc<Mutex<PendingEntries>>,
     some: Arc<Notify>,
+    /// One permit, which is held while a batch is proposed.
+    proposing: Arc<Semaphore>,
     lost: Counter,
     /// When a denial of each removed node was last recorded, by actor.
     removed_nodes: Arc<Mutex<BTreeMap<String, Instant>>>,
@@ -53,7 +55,13 @@ fn likeness(entry: &AuditEntry) -> MergeKey {
 impl Recorder {
     pub(crate) fn new(metrics: &Metrics) -> Self {
         let lost = metrics.counter(&metric::BOUNDS_HIT, &[bound::REFUSED_CALLS]);
-        Self { waiting: Arc::default(), some: Arc::default(), lost, removed_nodes: Arc::default() }
+        Self {
+            waiting: Arc::default(),
+            some: Arc::default(),
+            proposing: Arc::new(Semaphore::new(1)),
+            lost,
+            removed_nodes: Arc::default(),
+        }
     }
 
     /// Returns whether a denied call of this removed node is the first in [`REMOVED_NODE_INTERVAL`].
@@ -93,21 +101,27 @@ impl Recorder {
         loop {
             self.some.notified().await;
             tokio::time::sleep(COLLECT).await;
-            let Some(mut entries) = self.collected() else { continue };
-            let calls: u64 = entries.iter().map(|entry| entry.count.max(1)).sum();
-            let dropped: u64 = entries.iter().map(|entry| entry.dropped).sum();
-            let time_ms = replica.now_ms();
-            // The entries were dated with this machine's clock.
-            for entry in entries.iter_mut().filter(|entry| entry.time_ms.abs_diff(time_ms) > TIME_AHEAD_MS_MAX) {
-                entry.time_ms = time_ms;
-            }
-            let stamp = Stamp { actor: format!("node:{node_id}"), time_ms, ..Stamp::default() };
-            let proposed = propose::anywhere(&replica, record(stamp, entries), Instant::now() + PROPOSE_TIMEOUT).await;
-            if let Err(error) = proposed {
-                debug!(reason = %error.message, "could not record denied admin requests in the audit trail");
-                self.lost.increment(calls);
-                self.waiting.lock().unwrap_or_else(PoisonError::into_inner).dropped += calls + dropped;
-            }
+            self.flush(&replica, &node_id).await;
+        }
+    }
+
+    /// Proposes the queued entries, after any batch that is in flight.
+    pub(crate) async fn flush<R: Replica>(&self, replica: &R, node_id: &str) {
+        let _turn = self.proposing.acquire().await;
+        let Some(mut entries) = self.collected() else { return };
+        let calls: u64 = entries.iter().map(|entry| entry.count.max(1)).sum();
+        let dropped: u64 = entries.iter().map(|entry| entry.dropped).sum();
+        let time_ms = replica.now_ms();
+        // The entries were dated with this machine's clock.
+        for entry in entries.iter_mut().filter(|entry| entry.time_ms.abs_diff(time_ms) > TIME_AHEAD_MS_MAX) {
+            entry.time_ms = time_ms;
+        }
+        let stamp = Stamp { actor: format!("node:{node_id}"), time_ms, ..Stamp::default() };
+        let proposed = propose::anywhere(replica, record(stamp, entries), Instant::now() + PROPOSE_TIMEOUT).await;
+        if let Err(error) = proposed {
+            debug!(reason = %error.message, "could not record denied admin requests in the audit trail");
+            self.lost.increment(calls);
+            self.waiting.lock().unwrap_or_else(PoisonError::into_inner).dropped += calls + dropped;
         }
     }
 
