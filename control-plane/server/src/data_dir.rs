@@ -75,8 +75,12 @@ impl DataDir {
 
     /// Saves a new cluster's key, operator token, bootstrap command and node identity.
     pub(crate) fn save_bootstrap(&self, founding: &ClusterBootstrap) -> Result<(), StartFailure> {
-        // Create the identity directory and the root first, accessible only to the owner because they hold secrets.
         let directory = self.identity_directory();
+        // A new cluster's key would replace the only one that decrypts the stored secrets.
+        if self.root.join("raft").exists() {
+            return Err(StartFailure::Missing { path: directory });
+        }
+        // Create the identity directory and the root first, accessible only to the owner because they hold secrets.
         let create_error = |source| IdentityError::File { action: "make", path: directory.clone(), source };
         fs::DirBuilder::new().recursive(true).mode(DIRECTORY_MODE).create(&directory).map_err(create_error)?;
         Keyring::save(&self.cluster_key_path(), std::slice::from_ref(&founding.cluster_key))?;

@@ -236,4 +236,21 @@ mod tests {
         assert_eq!(again.identity.node_id, founded.identity.node_id);
         assert_eq!(again.founding, founded.founding, "an unfinished founding is finished");
     }
+
+    #[tokio::test]
+    async fn bootstrap_writes_nothing_to_a_directory_that_has_lost_its_identity() {
+        let directory = tempfile::tempdir().unwrap();
+        let data = DataDir::new(directory.path());
+        let settings = Settings { bootstrap: true, plaintext: true, ..Settings::default() };
+        let names = advertised(&settings).unwrap();
+        establish(&settings, &data, &names).await.unwrap();
+        let key = std::fs::read(data.cluster_key_path()).unwrap();
+        std::fs::create_dir(directory.path().join("raft")).unwrap();
+        std::fs::remove_dir_all(data.identity_directory()).unwrap();
+
+        let refused = establish(&settings, &data, &names).await.unwrap_err();
+        assert!(matches!(refused, StartFailure::Missing { .. }), "{refused}");
+        assert_eq!(std::fs::read(data.cluster_key_path()).unwrap(), key);
+        assert!(!data.identity_directory().exists());
+    }
 }
