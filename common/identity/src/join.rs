@@ -234,6 +234,7 @@ async fn call_with_retries<T, F: Future<Output = Result<T, Status>>>(
     call: impl Fn(Channel) -> F,
 ) -> Result<T, CallError> {
     let mut backoff = Backoff::new(BACKOFF_FIRST, BACKOFF_MAX);
+    let mut logged = String::new();
     loop {
         let mut last = String::new();
         for channel in channels {
@@ -245,6 +246,10 @@ async fn call_with_retries<T, F: Future<Output = Result<T, Status>>>(
         }
         if Instant::now() >= give_up {
             return Err(CallError::Unreachable(last));
+        }
+        if last != logged {
+            info!(reason = %last, "waiting to join the cluster");
+            logged = last;
         }
         backoff.wait().await;
     }

@@ -154,6 +154,11 @@ def test_a_join_with_a_name_replaces_only_an_absent_holder(fleet):
     successor = fleet.data_node("--name=gateway-0").start()
     time.sleep(2)
     assert list(fleet.data_nodes()) == [node_id(holder)]
+
+    def explains_its_wait():
+        assert f"belongs to the running data node {node_id(holder)}" in log(successor)
+
+    eventually(explains_its_wait)
     stop(holder)
     successor.wait_until_ready()
     assert list(fleet.data_nodes()) == [node_id(successor)] == [fleet.cli("node", "get", "gateway-0")["id"]]
