@@ -111,10 +111,10 @@ impl JoinToken {
 /// Why a join token is not accepted.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 pub enum JoinTokenError {
-    /// The token is unknown, used or revoked, or its secret is wrong.
+    /// The secret is wrong, or the cluster has no record of the token. It deletes those of used, revoked and expired ones.
     #[error(
-        "the join token is not accepted: it was already used, was revoked or belongs to another cluster; create one \
-         with `sluice cluster token create`"
+        "the join token is not accepted: it has expired, was already used, was revoked or belongs to another cluster; \
+         create one with `sluice cluster token create`"
     )]
     Unknown,
     /// The token has expired.
