@@ -5,8 +5,6 @@ use std::fs;
 use sluice_tidy::{Metadata, files};
 
 const GUIDE_WORDS_MAX: usize = 1_200;
-/// The list of known issues is longer than a guide. Lower this limit as its entries are fixed.
-const KNOWN_ISSUES_WORDS_MAX: usize = 3_500;
 const GUIDES_WORDS_MAX: usize = 50_000;
 const REFERENCE_WORDS_MAX: usize = 30_000;
 const README_WORDS_MAX: usize = 1_000;
@@ -56,8 +54,7 @@ fn each_guide_is_short_and_has_keywords() {
     let mut faults = Vec::new();
     for Page { name, text } in written_pages().into_iter().filter(Page::is_guide) {
         let words = word_count(&text);
-        let budget = if name == "known-issues.md" { KNOWN_ISSUES_WORDS_MAX } else { GUIDE_WORDS_MAX };
-        if words > budget {
+        if words > GUIDE_WORDS_MAX {
             faults.push(format!("{name} has {words} words; move edge cases to the reference"));
         }
         let section = text.split("\n## ").find(|section| section.starts_with("Cautions\n")).unwrap_or_default();
