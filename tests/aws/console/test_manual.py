@@ -37,6 +37,18 @@ QUESTIONS = {
     "are there plugins": "will-it-fit",
     "which routes are public": "access",
     "run on arm": "installing",
+    "how do I add a machine": "operating",
+    "renew tls certificate": "domains",
+    "limit requests per customer": "limits",
+    "restore after losing everything": "backup",
+    "block an ip address": "waf",
+    "use keycloak for login": "jwt",
+    "blue green deployment": "stages",
+    "proxy grpc": "streaming",
+    "where are my logs": "logs",
+    "give a team its own apis": "teams",
+    "browser blocks my request": "cors",
+    "forgot admin token": "operators",
 }
 
 
