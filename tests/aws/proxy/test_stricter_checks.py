@@ -70,6 +70,8 @@ def test_turning_off_a_check_warns_and_changes_only_its_result(api, relaxed):
         ([], [], "Authorization", 3),
         ([], [], "Cookie", 3),
         ([], ["method.request.header.Authorization"], "Authorization", 2),
+        ([], ["context.domainName"], "Authorization", 3),
+        ([], ["method.request.header.Authorization"], "Cookie", 3),
         ([], [], "X-Other", 1),
         (["private-responses"], [], "Authorization", 1),
     ],
@@ -77,7 +79,7 @@ def test_turning_off_a_check_warns_and_changes_only_its_result(api, relaxed):
 def test_a_rest_api_does_not_share_a_private_response_between_callers(cluster, relaxed, key, header, calls):
     with start_backend() as backend:
         backend.headers = {"Cache-Control": "private"}
-        method = {"requestParameters": dict.fromkeys(key, False), **proxy(backend.url, cacheKeyParameters=key)}
+        method = {"requestParameters": {name: False for name in key if name.startswith("method.")}, **proxy(backend.url, cacheKeyParameters=key)}
         stage = {"deploy": True, "cacheClusterEnabled": True, "methodSettings": {"*/*": {"cachingEnabled": True}}}
         api = Api(cluster, "RestApi", {"relaxedChecks": relaxed, "resources": {"/me": {"methods": {"GET": method}}}, "stages": {"prod": stage}})
         assert [api.call("/me", headers={header: caller}).status for caller in "aab"] == [200] * 3

@@ -180,9 +180,9 @@ pub(super) fn caches_private(mapped: &Mapped<'_>, exchange: &Exchange) -> bool {
     let routed = &mapped.routed;
     let method = routed.route.method;
     let key = method.cache_key().map(|key| &*key.parameters).unwrap_or_default();
-    let has_authorizer = method.judged.is_some();
     let is_shared = exchange.strictness.has(Check::PrivateResponses)
-        && omits_caller(&routed.received.parts.headers, has_authorizer, key);
+        && (exchange.client_certificate().is_some()
+            || omits_caller(&routed.received.parts.headers, routed.authorizer().map(Arc::as_ref), key));
     exchange.profile.caches_private_responses && !is_shared
 }
 

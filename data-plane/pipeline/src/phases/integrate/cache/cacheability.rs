@@ -2,7 +2,7 @@
 
 use http::{HeaderMap, HeaderName, Method, StatusCode, header};
 use sluice_cache::UncacheableScope;
-use sluice_compile::{CacheKeyParameter, ValueSource};
+use sluice_compile::{CacheKeyParameter, CompiledAuthorizer, ValueSource};
 use sluice_integrate::media_type;
 
 use super::key::vary_names;
@@ -18,8 +18,7 @@ static CONDITIONS: [HeaderName; 6] = [
     header::RANGE,
 ];
 
-/// The headers that identify a caller. Only the first that a request has counts: a browser also sends unrelated cookies, and an
-/// application sends its key beside its user's token.
+/// The headers that can identify a caller.
 static CREDENTIALS: [HeaderName; 3] = [header::AUTHORIZATION, header::COOKIE, HeaderName::from_static("x-api-key")];
 
 /// Returns the reason if the status or the headers make a response uncacheable.
@@ -50,22 +49,23 @@ pub(crate) fn is_private(headers: &HeaderMap) -> bool {
 }
 
 /// Returns whether the backend can tell callers apart by something that the cache key omits.
-///
-/// A context variable in the key counts as the caller's identity. So does any header, if an authorizer reads an unusual one.
-pub(super) fn omits_caller(request_headers: &HeaderMap, has_authorizer: bool, key: &[CacheKeyParameter]) -> bool {
-    if key.iter().any(|parameter| matches!(parameter.source, ValueSource::Context(_))) {
-        return false;
-    }
-    let keyed_headers = || {
-        key.iter().filter_map(|parameter| match &parameter.source {
-            ValueSource::MultiHeader(name) => Some(&**name),
-            _ => None,
-        })
+pub(super) fn omits_caller(
+    request_headers: &HeaderMap,
+    authorizer: Option<&CompiledAuthorizer>,
+    key: &[CacheKeyParameter],
+) -> bool {
+    let has = |source: ValueSource| key.iter().any(|parameter| parameter.source == source);
+    let has_header = |name: &HeaderName| has(ValueSource::MultiHeader(name.clone().into()));
+    let has_source = |source: &ValueSource| match source {
+        ValueSource::Header(name) => has_header(name),
+        ValueSource::Query(name) => has(ValueSource::MultiQuery(name.clone())),
+        other => has(other.clone()),
     };
-    match CREDENTIALS.iter().find(|name| request_headers.contains_key(*name)) {
-        Some(credential) => keyed_headers().all(|name| name != credential),
-        None => has_authorizer && keyed_headers().next().is_none(),
-    }
+    // An authorizer without identity sources may read anything.
+    let omits_source =
+        |authorizer: &CompiledAuthorizer| authorizer.sources.is_empty() || !authorizer.sources.iter().all(has_source);
+    CREDENTIALS.iter().any(|name| request_headers.contains_key(name) && !has_header(name))
+        || authorizer.is_some_and(omits_source)
 }
 
 /// Returns whether a response with this status can be cached for all callers. Temporary redirects, for example, cannot: they often lead to
