@@ -5,6 +5,7 @@ import uuid
 
 import pytest
 from aggregate_support import apply
+from function_support import create_function
 from http_api_support import HttpApi, echo_backend
 from protection_support import Api, proxy, rest_api
 
@@ -76,3 +77,22 @@ def test_another_spelling_counts_against_the_throttle_and_passes_the_validator(c
     post = {"method": "POST", "headers": {"Content-Type": "application/json"}}
     assert api.call("/v1%2Forders", body=b"{}", **post).status == 400
     assert api.call("/v1%2Forders", body=b'{"item": 1}', **post).json()["body"] == '{"item": 1}'
+
+
+def test_a_lambda_authorizer_of_both_routes_also_decides_about_the_other(cluster, echo):
+    code = "def handler(event, context):\n    return {'isAuthorized': event['routeKey'] != 'GET /admin'}"
+    functions = cluster.client("lambda")
+    function = create_function(functions, f"by-route-{uuid.uuid4().hex}", {"app.py": code})["FunctionArn"]
+    functions.add_permission(FunctionName=function, StatementId="api", Action="lambda:InvokeFunction", Principal="apigateway.amazonaws.com")
+    api = HttpApi(cluster)
+    authorizer = api.client.create_authorizer(
+        ApiId=api.id, Name="by-route", AuthorizerType="REQUEST", AuthorizerPayloadFormatVersion="2.0", EnableSimpleResponses=True,
+        IdentitySource=[], AuthorizerResultTtlInSeconds=0,
+        AuthorizerUri=f"arn:aws:apigateway:us-east-1:lambda:path/2015-03-31/functions/{function}/invocations",
+    )
+    guarded = {"AuthorizationType": "CUSTOM", "AuthorizerId": authorizer["AuthorizerId"]}
+    api.proxy("$default", echo, route=guarded)
+    api.proxy("GET /admin", f"{echo}/admin", route=guarded)
+    api.deploy()
+    assert [api.call(path).status for path in ("/OTHER", "/admin", "/ADMIN", "/admin/")] == [200, 403, 403, 403]
+    assert api.call("/admin", "HEAD").status == 403

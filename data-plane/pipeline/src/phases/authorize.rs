@@ -20,7 +20,7 @@ mod web_socket;
 use std::rc::Rc;
 
 use http::HeaderMap;
-use sluice_compile::{CompiledMethod, KeyNeed, KeySource, SignatureNeed};
+use sluice_compile::{AuthorizerMechanism, CompiledMethod, KeyNeed, KeySource, SignatureNeed};
 use sluice_model::part::lookup_hash;
 
 use crate::context::exchange::Exchange;
@@ -72,7 +72,7 @@ impl<'v> Phase<'v> for Authorize {
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) enum IdentityCheck {
     Required,
-    /// The request has passed another route with the same URL authorizer, whose decision also depends on the method and the path.
+    /// The request has passed another route with the same URL or Lambda authorizer, whose decision can also depend on the method and the path.
     Repeated,
     /// The request has passed another route that requires the same identity.
     Passed,
@@ -87,8 +87,9 @@ impl IdentityCheck {
         if adds_signature || adds_authorizer {
             return Self::Required;
         }
-        let calls_url = routed.authorizer().is_some_and(|authorizer| authorizer.url_request().is_some());
-        if calls_url && other.judged.is_some() { Self::Repeated } else { Self::Passed }
+        let sees_route =
+            routed.authorizer().is_some_and(|authorizer| matches!(authorizer.judge, AuthorizerMechanism::Function(..)));
+        if sees_route && other.judged.is_some() { Self::Repeated } else { Self::Passed }
     }
 }
 
