@@ -96,3 +96,9 @@ def test_a_lambda_authorizer_of_both_routes_also_decides_about_the_other(cluster
     api.deploy()
     assert [api.call(path).status for path in ("/OTHER", "/admin", "/ADMIN", "/admin/")] == [200, 403, 403, 403]
     assert api.call("/admin", "HEAD").status == 403
+
+
+def test_a_route_with_fewer_literals_guards_the_paths_that_it_would_win(cluster, echo):
+    guarded = {"apiKeyRequired": True, **proxy(f"{echo}/admin/{{proxy}}")}
+    api = rest_api(cluster, {"GET /{org}/files/list": proxy(f"{echo}/{{org}}/files/list"), "GET /admin/{proxy+}": guarded})
+    assert [api.call(f"/{org}/files/list").status for org in ("ACME", "admin", "ADMIN", "admin;x")] == [200, 403, 403, 403]

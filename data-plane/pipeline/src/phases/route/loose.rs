@@ -39,8 +39,7 @@ fn search<'v>(routed: &Routed<'v>, sent: &str) -> Vec<OtherRoute<'v>> {
             return;
         }
         // A protected catch-all does not claim the paths below an open resource, unless a dot segment leaves that resource.
-        let is_fallback = literal_segments(&route.method.resource.path) < literal_segments(&own.method.resource.path);
-        if !is_fallback || has_dot_segment(sent.as_bytes()) {
+        if !is_fallback(&route.method.resource.path, &own.method.resource.path) || has_dot_segment(sent.as_bytes()) {
             found.push(OtherRoute { route, verb, path: respelled(&route.method.resource.path, reading) });
         }
     };
@@ -75,6 +74,13 @@ fn respelled(route: &str, reading: &str) -> String {
         segments.extend(sent.map(normalize_segment));
     }
     segments.join("/")
+}
+
+/// Returns whether the route `other` is less specific than `own`: it has fewer literal segments, and none in place of a variable.
+fn is_fallback(other: &str, own: &str) -> bool {
+    let mut pairs = other.split('/').zip(own.split('/'));
+    let replaces_variable = pairs.any(|(other, own)| !other.starts_with('{') && own.starts_with('{'));
+    literal_segments(other) < literal_segments(own) && !replaces_variable
 }
 
 fn literal_segments(resource_path: &str) -> usize {
