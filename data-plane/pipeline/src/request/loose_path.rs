@@ -18,7 +18,7 @@ pub(crate) fn has_one_reading(path: &str) -> bool {
     before != b'/' || path == "/"
 }
 
-/// Returns the readings of `path`, at most 48. Each has canonical percent-encoding and no repeated slashes.
+/// Returns the readings of `path`, at most 72. Each has canonical percent-encoding and no repeated slashes.
 pub(crate) fn readings(path: &str) -> Vec<String> {
     let mut all = vec![path.to_owned()];
     // Parameters can be removed before or after decoding.
@@ -27,6 +27,8 @@ pub(crate) fn readings(path: &str) -> Vec<String> {
     add_variants(&mut all, |path| path.replace("%2F", "/"));
     add_variants(&mut all, |path| path.replace("%5C", "/"));
     add_variants(&mut all, without_parameters);
+    // `..` removes an empty segment in RFC 3986, but not in a server that merges slashes first.
+    add_variants(&mut all, without_dot_segments);
     replace_each(&mut all, without_empty_segments);
     add_variants(&mut all, without_dot_segments);
     add_variants(&mut all, |path| format!("/{}", path.trim_matches('/')));
@@ -62,15 +64,15 @@ fn without_empty_segments(path: &str) -> String {
 
 fn without_dot_segments(path: &str) -> String {
     let mut segments = Vec::new();
-    for segment in path.split('/') {
+    for segment in path.split('/').skip(1) {
         match segment {
-            "" | "." => {}
+            "." => {}
             ".." => drop(segments.pop()),
             name => segments.push(name),
         }
     }
     // RFC 3986, section 5.2.4: `/a/.` becomes `/a/`.
-    joined(&segments, matches!(path.rsplit('/').next(), Some("" | "." | "..")))
+    joined(&segments, matches!(path.rsplit('/').next(), Some("." | "..")) && segments.last() != Some(&""))
 }
 
 fn joined(segments: &[&str], has_trailing_slash: bool) -> String {
@@ -97,6 +99,8 @@ mod tests {
             ("/public%5c%2e%2e%5cadmin", "/admin"),
             ("//%61dmin//", "/admin"),
             ("/admin/.", "/admin/"),
+            ("/admin//../users", "/admin/users"),
+            ("/admin//../users", "/users"),
             // Express finds one parameter in each of these.
             ("/Users/a%2fb/", "/Users/a%2Fb"),
             ("/Users/;x", "/Users/;x"),
@@ -110,7 +114,7 @@ mod tests {
         #[test]
         fn readings_are_few_and_the_fast_check_hides_none(path in "/(/|\\.|;|a|B|%2e|%2f|%5C|%3b|%|\\\\){0,14}") {
             let all = readings(&path);
-            prop_assert!(all.len() <= 48 && all.iter().all(|reading| reading.starts_with('/') && !reading.contains("//")));
+            prop_assert!(all.len() <= 72 && all.iter().all(|reading| reading.starts_with('/') && !reading.contains("//")));
             if has_one_reading(&path) {
                 prop_assert_eq!(all, [path]);
             }
