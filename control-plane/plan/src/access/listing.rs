@@ -16,7 +16,7 @@ use super::{
     domains,
     guards::{ApiVersion, Guards, RouteGuards},
     parts::GuardCache,
-    policy::{condition_values, covers_network, statements},
+    policy::{condition_values, covers_network, patterns, statements},
     review::api_name,
     routing::Router,
     web_acl,
@@ -91,7 +91,9 @@ fn blocks_strangers(view: &StateView, guards: &Guards) -> bool {
         let allows = rule.action.as_ref().is_some_and(|action| action.allow.is_some());
         let has_strangers = |set: &WafIpSetReference| {
             let networks = web_acl::addresses(view, &set.arn);
-            networks.iter().any(|network| ADDRESSES.iter().any(|address| covers_network(network, address)))
+            // A client can put any address in a header.
+            set.ip_set_forwarded_ip_config.is_some()
+                || networks.iter().any(|network| ADDRESSES.iter().any(|address| covers_network(network, address)))
         };
         let matches_strangers = statement.ip_set_reference_statement.as_ref().is_none_or(has_strangers);
         (allows && matches_strangers) || statement.rule_group_reference_statement.is_some()
@@ -104,7 +106,7 @@ struct SampledPolicy {
     policy: Policy,
     /// The ARN of the stage.
     prefix: String,
-    /// The paths that `Allow` statements name. One of them may be the only open one below a catch-all route.
+    /// The paths that `Allow` statements name, or that `Deny` statements except. One of them may be the only open one below a catch-all route.
     granted_paths: Vec<String>,
     router: Router,
     strangers: Vec<Stranger>,
@@ -116,13 +118,14 @@ impl SampledPolicy {
         let arn =
             format!("arn:{}:execute-api:{}:{}:{}", account.partition(), account.region(), account.id(), stage.api_id);
         let policy = Policy::read(&document, Attached::ToResource).ok()?.bound_to_api(&arn);
+        let statements = statements(guards.settings.policy.as_deref());
         let mut granted_paths = Vec::new();
-        for pattern in policy.granted_resources(INVOKE) {
+        for pattern in policy.granted_resources(INVOKE).into_iter().chain(patterns(&statements, "NotResource")) {
             // A wildcard can stand for any number of segments, so the path can start at each slash.
             let sample = pattern.replace('*', SAMPLE).replace('?', "x");
             granted_paths.extend(sample.match_indices('/').map(|(start, _)| sample[start..].to_owned()));
         }
-        let strangers = strangers(account, &statements(guards.settings.policy.as_deref()), now_ms);
+        let strangers = strangers(account, &statements, now_ms);
         let router = Router::new(guards.settings.protocol, guards.routes.keys().map(|name| name.to_string()).collect());
         Some(Self { policy, prefix: format!("{arn}/{}", stage.stage_name), granted_paths, router, strangers })
     }

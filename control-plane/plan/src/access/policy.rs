@@ -95,6 +95,11 @@ pub(super) fn condition_values<'a>(statements: &'a [Value], key: &'a str) -> imp
         .filter_map(Value::as_str)
 }
 
+/// Returns the texts that `statements` have in `field`.
+pub(super) fn patterns<'a>(statements: &'a [Value], field: &'a str) -> impl Iterator<Item = &'a str> {
+    statements.iter().flat_map(move |statement| list(&statement[field])).filter_map(Value::as_str)
+}
+
 /// Returns whether a statement may match a request for `route`, on any stage.
 fn may_apply(statement: &Value, route: &str) -> bool {
     let Ok(HttpRouteKey::Path { method, path }) = HttpRouteKey::parse(route) else { return true };
