@@ -19,6 +19,12 @@ pub(super) struct Entrance {
     pub(super) domain_name: String,
     /// The name of the trust store, if the domain requires client certificates.
     pub(super) trust_store: Option<String>,
+    pub(super) is_private: bool,
+}
+
+/// Returns whether only private listeners serve `domain`.
+pub(super) fn is_private(domain: &DomainName) -> bool {
+    domain.endpoint_type() == "PRIVATE"
 }
 
 /// Returns the domains that serve `stage`. Each is read only when the caller gets to it.
@@ -32,7 +38,11 @@ pub(super) fn entrances<'a>(view: &'a StateView<'a>, stage: &'a Stage) -> impl I
         let domain: DomainName = read::referrer(view, &key)?;
         let is_stage = |(api, name): &Target| api == api_id && name.as_ref().is_none_or(|name| name == stage_name);
         let serves = targets(&domain).iter().any(is_stage);
-        serves.then(|| Entrance { trust_store: trust_store_name(view, &domain), domain_name: domain.domain_name })
+        serves.then(|| Entrance {
+            trust_store: trust_store_name(view, &domain),
+            is_private: is_private(&domain),
+            domain_name: domain.domain_name,
+        })
     })
 }
 

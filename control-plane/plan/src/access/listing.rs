@@ -33,8 +33,11 @@ const HEADER_SAMPLES_MAX: usize = 8;
 
 /// Lists the routes that `stage` and its canary serve. `view` is unscoped, because another owner's domain can serve the stage.
 pub fn list_routes(view: &StateView, cache: &GuardCache, stage: &Stage, now_ms: u64) -> Vec<RouteAccess> {
-    let domains = domains::entrances(view, stage);
+    let domains: Vec<_> = domains::entrances(view, stage).collect();
+    let has_open_domain = domains.iter().any(|domain| !domain.is_private && domain.trust_store.is_none());
+    let has_only_private_domains = !domains.is_empty() && domains.iter().all(|domain| domain.is_private);
     let domains: Vec<Entrance> = domains
+        .into_iter()
         .map(|domain| Entrance { mutual_tls: domain.trust_store.is_some(), domain_name: domain.domain_name })
         .collect();
     let mut versions = vec![(ApiVersion::served(view, stage), false)];
@@ -43,20 +46,21 @@ pub fn list_routes(view: &StateView, cache: &GuardCache, stage: &Stage, now_ms: 
     let mut routes = Vec::new();
     for (version, canary) in versions {
         let guards = Guards::derive(view, cache, &stage.api_id, &version);
-        let default_endpoint = (!guards.settings.is_default_endpoint_closed).then(Entrance::default);
+        let is_closed = guards.settings.is_default_endpoint_closed;
+        let default_endpoint = (!is_closed).then(Entrance::default);
         let common = RouteAccess {
             api_id: stage.api_id.clone(),
             api_name: api_name.clone(),
             stage_name: stage.stage_name.clone(),
             canary,
             entrances: default_endpoint.into_iter().chain(domains.iter().cloned()).collect(),
-            private: guards.settings.is_private,
+            private: guards.settings.is_private || (is_closed && has_only_private_domains),
             policy: guards.settings.policy.is_some(),
             web_acl: guards.web_acl.as_ref().map(|acl| acl.name.clone()).unwrap_or_default(),
             relaxed_checks: guards.settings.relaxed_checks.clone(),
             ..RouteAccess::default()
         };
-        let is_reachable = !common.private && common.entrances.iter().any(|entrance| !entrance.mutual_tls);
+        let is_reachable = !common.private && (!is_closed || has_open_domain);
         let is_open = is_reachable && !blocks_strangers(view, &guards);
         let policy = SampledPolicy::new(&read::aws_account(view), stage, &guards, now_ms);
         for (name, route) in &guards.routes {

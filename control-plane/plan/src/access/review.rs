@@ -24,6 +24,7 @@ use crate::{
     document::{read, resource_kind::ResourceKind},
 };
 
+const ENDPOINT_TYPE: &str = "endpointType";
 const MUTUAL_TLS: &str = "mutualTlsAuthentication";
 /// The number of stages whose routes are named in the warning about a domain, trust store or web ACL.
 const DETAILED_STAGES_MAX: usize = 3;
@@ -185,7 +186,7 @@ impl Review<'_> {
         let Some(new) = domains::serving(after, &name) else { return };
         let old = domains::serving(before, &name).unwrap_or_default();
         let targets = domains::targets(&new);
-        let losses = match (domains::trust_store(before, &old), domains::trust_store(after, &new)) {
+        let mut losses = match (domains::trust_store(before, &old), domains::trust_store(after, &new)) {
             (Some(was), None) => {
                 let loss = Loss::certain(MUTUAL_TLS, "turns off mutual TLS on", json!(was.name));
                 vec![loss.with_hint(format!("to require certificates, specify the trust store {}", was.name))]
@@ -193,6 +194,10 @@ impl Review<'_> {
             (Some(was), Some(is)) if was.name != is.name => trust_losses(&was, &is, TrustChange::Replaced),
             _ => Vec::new(),
         };
+        if domains::is_private(&old) && !domains::is_private(&new) {
+            let loss = Loss::certain(ENDPOINT_TYPE, "lets public listeners serve", json!(null));
+            losses.push(loss.with_detail(", which was private"));
+        }
         self.add_shared(losses, format!("domain {name}"), || targets.clone());
         for target in targets.difference(&domains::targets(&old)) {
             domains::stages(after, target).iter().for_each(|stage| self.new_entrance(&new, stage));
@@ -206,18 +211,23 @@ impl Review<'_> {
     fn new_entrance(&mut self, domain: &DomainName, stage: &Stage) {
         let Comparison { before, after, cache, .. } = self.states;
         let version = ApiVersion::served(after, stage);
-        if !version.settings(after, cache, &stage.api_id).is_default_endpoint_closed {
+        let settings = version.settings(after, cache, &stage.api_id);
+        let mut earlier: Vec<_> = domains::entrances(before, stage).collect();
+        if !settings.is_default_endpoint_closed || earlier.is_empty() {
             return;
         }
         let trust_store = domains::trust_store_name(after, domain);
-        let mut earlier = domains::entrances(before, stage).peekable();
-        if earlier.peek().is_none()
-            || earlier.any(|known| known.trust_store.is_none() || known.trust_store == trust_store)
-        {
+        earlier.retain(|known| !known.is_private || settings.is_private || domains::is_private(domain));
+        if earlier.iter().any(|known| known.trust_store.is_none() || known.trust_store == trust_store) {
             return;
         }
         let name = &domain.domain_name;
+        let hint = "if that is not intended, give the domain the trust store and the endpoint type of the others";
         let loss = match &trust_store {
+            _ if earlier.is_empty() => {
+                Loss::certain(ENDPOINT_TYPE, format!("lets {name} serve"), json!([name, stage.stage_name]))
+                    .with_detail(" on public listeners, although its other domains are private")
+            }
             None => Loss::certain(MUTUAL_TLS, format!("lets {name} serve"), json!([name, stage.stage_name]))
                 .with_detail(" without the client certificate that its other domains require"),
             Some(store) => Loss::possible(
@@ -227,9 +237,8 @@ impl Review<'_> {
             ),
         };
         let routes = Guards::derive(after, cache, &stage.api_id, &version).routes;
-        let loss = loss.with_hint("if that is not intended, give the domain the trust store of the others");
         self.api(&stage.api_id)
-            .entry(loss, Some(&stage.stage_name))
+            .entry(loss.with_hint(hint), Some(&stage.stage_name))
             .routes
             .extend(routes.keys().map(|name| name.to_string()));
     }

@@ -355,3 +355,18 @@ fn a_route_is_public_through_a_denys_exception_or_a_forwarded_address() {
         assert_eq!(public_routes(objects).len(), count);
     }
 }
+
+fn domain(name: &str, stage: &str, settings: Value) -> Object {
+    object("DomainName", name, &merged(json!({"mappings": [{"api": "pets", "stage": stage}]}), settings))
+}
+
+#[test]
+fn a_private_domain_is_a_guard() {
+    let closed = with_settings(json!({"disableExecuteApiEndpoint": true}));
+    let private = |name| domain(name, "prod", json!({"endpointType": "PRIVATE"}));
+    let changed = |new: Object| warnings([closed.clone(), private("a.example.test")], [new]).concat();
+    assert!(changed(domain("a.example.test", "prod", json!({}))).contains("which was private"));
+    assert!(changed(domain("b.example.test", "prod", json!({}))).contains("its other domains are private"));
+    assert_eq!(changed(private("b.example.test")), "");
+    assert_eq!(public_routes(vec![closed.clone(), private("a.example.test")]), [""; 0]);
+}
