@@ -100,6 +100,13 @@ pub(super) fn patterns<'a>(statements: &'a [Value], field: &'a str) -> impl Iter
     statements.iter().flat_map(move |statement| list(&statement[field])).filter_map(Value::as_str)
 }
 
+/// Returns whether a policy may treat the stages of its API differently.
+pub(super) fn names_stages(policy: &str) -> bool {
+    let statements = statements(Some(policy));
+    let mut resources = patterns(&statements, "Resource").chain(patterns(&statements, "NotResource"));
+    resources.any(|pattern| pattern.split('/').nth(1).is_some_and(|stage| stage != "*"))
+}
+
 /// Returns whether a statement may match a request for `route`, on any stage.
 fn may_apply(statement: &Value, route: &str) -> bool {
     let Ok(HttpRouteKey::Path { method, path }) = HttpRouteKey::parse(route) else { return true };

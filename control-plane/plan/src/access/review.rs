@@ -16,6 +16,7 @@ use super::{
     domains::{self, Target},
     guards::{ApiVersion, Guards},
     parts::GuardCache,
+    policy::names_stages,
     weakening::{Loss, Weakening},
     web_acl,
 };
@@ -259,6 +260,10 @@ impl Review<'_> {
         new.settings.is_default_endpoint_closed = true;
         let mut comparison = ApiComparison::new(condition.describe(domain_name));
         comparison.compare_moved(Side { view: before, guards: &old }, Side { view: after, guards: &new });
+        if from.stage != to.stage && old.settings.policy.as_deref().is_some_and(names_stages) {
+            let effect = format!("applies the resource policy for stage {} instead of {} to", to.stage, from.stage);
+            comparison.entry(Loss::possible("policy", effect, json!([from.stage, to.stage])), None);
+        }
         for mut found in comparison.finish() {
             if !is_visible(&to.api_id) {
                 found.loss = Loss::possible("mappings", "lets another owner's API serve", json!(found.loss.field));

@@ -370,3 +370,13 @@ fn a_private_domain_is_a_guard() {
     assert_eq!(changed(private("b.example.test")), "");
     assert_eq!(public_routes(vec![closed.clone(), private("a.example.test")]), [""; 0]);
 }
+
+#[test]
+fn a_mapping_that_moves_warns_if_the_policy_names_a_stage() {
+    for (resource, count) in [("execute-api:/prod/*", 1), ("execute-api:/*/GET/admin", 0)] {
+        let stages = json!({"prod": {"deploy": true}, "dev": {"deploy": true}});
+        let api = with_settings(json!({"policy": policy(json!({"Resource": resource})), "stages": stages}));
+        let mapped = |stage| domain("a.example.test", stage, json!({}));
+        assert_eq!(warnings([api, mapped("prod")], [mapped("dev")]).len(), count, "{resource}");
+    }
+}
