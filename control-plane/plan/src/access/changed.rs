@@ -49,12 +49,15 @@ impl ChangedObjects {
         changed
     }
 
-    /// Selects every stage, domain and web ACL of a restored state. Its revived credentials are reported separately.
-    pub fn from_restored(view: &StateView) -> Self {
-        let keys = |table| {
+    /// Selects every stage, domain and web ACL of a restored state, and the `current` domains, whose requests a wildcard domain can take.
+    /// Revived credentials are reported separately.
+    pub fn from_restored(current: &StateView, restored: &StateView) -> Self {
+        let keys = |view: &StateView, table| {
             view.list::<&str>(table, &[], None, usize::MAX - 1).items.into_iter().map(move |(key, _)| (table, key))
         };
-        Self([Table::Stage, Table::DomainName, Table::WebAcl].into_iter().flat_map(keys).collect())
+        let tables = [Table::Stage, Table::DomainName, Table::WebAcl];
+        let of_restored = tables.into_iter().flat_map(|table| keys(restored, table));
+        Self(of_restored.chain(keys(current, Table::DomainName)).collect())
     }
 
     /// Returns whether the review of a restored state reads the rows of `table`.

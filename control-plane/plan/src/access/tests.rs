@@ -297,7 +297,7 @@ fn removing_a_stricter_canary_warns_if_it_took_every_request() {
         cluster.done(patch(Kind::Stage, &[&api_id, "prod"], &[("remove", "/canarySettings", "")]));
         let after = cluster.view();
         let comparison = Comparison::new(&before, &after, &cluster.tools.guards, NOW_MS, &|_| true);
-        assert_eq!(review(comparison, &ChangedObjects::from_restored(&after)).len(), expected);
+        assert_eq!(review(comparison, &ChangedObjects::from_restored(&before, &after)).len(), expected);
     }
 }
 
@@ -379,4 +379,18 @@ fn a_mapping_that_moves_warns_if_the_policy_names_a_stage() {
         let mapped = |stage| domain("a.example.test", stage, json!({}));
         assert_eq!(warnings([api, mapped("prod")], [mapped("dev")]).len(), count, "{resource}");
     }
+}
+
+#[test]
+fn a_restore_compares_a_domain_that_it_deletes_with_the_wildcard() {
+    let cluster = new_cluster();
+    apply(&cluster, vec![routes(json!({"GET /a": {}})), domain("*.example.test", "prod", json!({}))]);
+    let earlier = cluster.view();
+    let guarded = Object { name: "guarded".into(), ..routes(json!({"GET /a": key()})) };
+    let mappings = json!({"mappings": [{"api": "guarded", "stage": "prod"}]});
+    apply(&cluster, vec![guarded, domain("a.example.test", "prod", mappings)]);
+    let current = cluster.view();
+    let comparison = Comparison::new(&current, &earlier, &cluster.tools.guards, NOW_MS, &|_| true);
+    let found = review(comparison, &ChangedObjects::from_restored(&current, &earlier));
+    assert!(found[0].to_warning().message.contains("API key requirement from a.example.test"), "{found:?}");
 }

@@ -186,7 +186,7 @@ impl<'a> RestoreReview<'a> {
     pub(super) fn finish(self) -> Findings {
         let restored = View(&self.restored);
         let comparison = Comparison::new(self.current, &restored, self.cache, self.now_ms, &|_| true);
-        let weakened = review(comparison, &ChangedObjects::from_restored(&restored));
+        let weakened = review(comparison, &ChangedObjects::from_restored(self.current, &restored));
         let weakened = weakened.iter().map(Weakening::to_warning);
         if self.revocations == Revocations::Retained {
             return Findings { warnings: weakened.collect(), retained: Some(self.revived) };
