@@ -8,7 +8,8 @@ use sluice_proto::raft::{PutRow, RowChange, RowRef, Table, row_change};
 use crate::StateView;
 
 /// The tables besides an API's own whose rows decide access.
-const TABLES: [Table; 9] = [
+const TABLES: [Table; 10] = [
+    Table::Account,
     Table::Stage,
     Table::DomainName,
     Table::TrustStore,
@@ -55,7 +56,7 @@ impl ChangedObjects {
         let keys = |view: &StateView, table| {
             view.list::<&str>(table, &[], None, usize::MAX - 1).items.into_iter().map(move |(key, _)| (table, key))
         };
-        let tables = [Table::Stage, Table::DomainName, Table::WebAcl];
+        let tables = [Table::Account, Table::Stage, Table::DomainName, Table::WebAcl];
         let of_restored = tables.into_iter().flat_map(|table| keys(restored, table));
         Self(of_restored.chain(keys(current, Table::DomainName)).collect())
     }

@@ -3,6 +3,7 @@
 //! `guards` derives a route's guards from the state. [`review`] compares them in two states, whichever command or tool made the
 //! change, so no writer has rules of its own. A comparison errs on the side of a warning: what it cannot decide "may admit more".
 
+mod account;
 mod addresses;
 mod authorization;
 mod changed;

@@ -9,6 +9,7 @@ use sluice_proto::{
 };
 
 use super::{
+    account,
     addresses::{self, Destination, Move},
     changed::ChangedObjects,
     compare::{ApiComparison, Side},
@@ -75,6 +76,9 @@ pub fn review(comparison: Comparison<'_>, changed: &ChangedObjects) -> Vec<Weake
     changed.keys(Table::DomainName).for_each(|key| review.domain(key));
     changed.keys(Table::TrustStore).for_each(|key| review.trust_store(key));
     changed_web_acls(comparison.after, changed).iter().for_each(|key| review.web_acl(key));
+    for (old, new) in changed.keys(Table::Account).filter_map(|key| comparison.versions(key)) {
+        review.others.extend(account::weakenings(&old, &new));
+    }
     for (old, new) in changed.keys(Table::ApiKey).filter_map(|key| comparison.versions(key)) {
         review.others.extend(key_weakening(&old, &new, comparison.now));
     }
