@@ -113,3 +113,17 @@ def test_undoing_a_restore_brings_back_the_changes_without_a_revision(cluster):
     assert cluster.run("api", "get", draft).returncode == 1
     cluster.cli("cluster", "restore", "--to", str(replaced), "--yes")
     assert cluster.cli("api", "get", draft)["id"] == draft
+
+
+@pytest.mark.parametrize("source", ["revision", pytest.param("file", marks=pytest.mark.slow)])
+def test_a_restore_names_the_access_that_a_detached_or_deleted_plan_regains(cluster, incident, source):
+    plan = incident.api.name
+    cluster.cli("plan", "detach", plan, incident.api.name, "prod", "--yes")
+    command = [SLUICE, "--control", cluster.ready["admin"][0], "cluster", "restore", *incident.source(source)]
+    preview = subprocess.run(command, stdin=subprocess.DEVNULL, capture_output=True, text=True, check=False)
+    assert f"the keys of usage plan {plan} call stage prod" in preview.stderr
+
+    cluster.cli("plan", "delete", plan, "--yes")
+    result = cluster.cli("cluster", "restore", *incident.source(source), "--retain-revocations", "--yes")
+    assert incident.names["untouched"] in str(result["retainedRevocations"])
+    assert incident.valid() == set()

@@ -12,7 +12,10 @@ use sluice_proto::{
 };
 use sluice_x509::{certificates, der_to_pem, describe, describe_revocation_lists};
 
-use super::weakening::{Loss, Weakening, listed};
+use super::{
+    review::api_name,
+    weakening::{Loss, Weakening, listed},
+};
 use crate::{StateView, document::read};
 
 const INACTIVE: &str = "Inactive";
@@ -68,21 +71,46 @@ pub fn with_later_values(current: &ApiKey, restored: &ApiKey) -> ApiKey {
     ApiKey { sealed_value, value_hash, previous_values, ..current.clone() }
 }
 
-/// Describes a membership that a restore adds to an existing key and plan, unless the key has since moved to a plan with one of its stages.
-pub fn revived_membership(current: &StateView, member: &UsagePlanKey) -> Option<String> {
+/// Describes a membership that a restore adds to an existing key, unless the key has since moved to plans with the same stages.
+/// `restored` is the plan as the restore writes it.
+pub fn revived_membership(current: &StateView, member: &UsagePlanKey, restored: &UsagePlan) -> Option<String> {
     if read::exists(current, Table::PlanKey, &[member.plan_id.clone(), member.key_id.clone()]) {
         return None;
     }
     let key: ApiKey = read::by_id(current, &member.key_id)?;
-    let plan: UsagePlan = read::by_id(current, &member.plan_id)?;
     let memberships = current.refs_to(Table::ApiKey, &[&key.id], usize::MAX).into_iter();
     let others = memberships
         .filter(|(table, _)| *table == Table::PlanKey)
         .filter_map(|(_, row)| read::by_id::<UsagePlan>(current, &row[0]));
-    let is_of_plan =
-        |stage: &ApiStage| plan.api_stages.iter().any(|own| own.api_id == stage.api_id && own.stage == stage.stage);
-    let has_moved = others.flat_map(|other| other.api_stages).any(|stage| is_of_plan(&stage));
-    (!has_moved).then(|| format!("API key {} in its former usage plan {}", key_name(&key), plan.name))
+    let reachable: Vec<ApiStage> = others.flat_map(|other| other.api_stages).collect();
+    let has_moved = restored.api_stages.iter().any(|stage| has_stage(&reachable, stage));
+    let has_left = !has_moved && read::by_id::<UsagePlan>(current, &member.plan_id).is_some();
+    let is_revived = has_left || regained_stages(current, &reachable, restored).next().is_some();
+    is_revived.then(|| format!("API key {} in its former usage plan {}", key_name(&key), restored.name))
+}
+
+/// Describes the stages that a restore attaches to an existing plan again.
+pub fn reattached_stages(current: &StateView, restored: &UsagePlan) -> Vec<String> {
+    let Some(plan) = read::by_id::<UsagePlan>(current, &restored.id) else { return Vec::new() };
+    let describe = |stage: &ApiStage| {
+        let api = api_name(current, &stage.api_id);
+        format!("the keys of usage plan {} call stage {} of API {api}", plan.name, stage.stage)
+    };
+    regained_stages(current, &plan.api_stages, restored).map(describe).collect()
+}
+
+/// Returns the stages of `restored` that exist now, but are not `reachable`.
+fn regained_stages<'a>(
+    current: &'a StateView,
+    reachable: &'a [ApiStage],
+    restored: &'a UsagePlan,
+) -> impl Iterator<Item = &'a ApiStage> {
+    let exists = |stage: &ApiStage| read::exists(current, Table::Stage, &[stage.api_id.clone(), stage.stage.clone()]);
+    restored.api_stages.iter().filter(move |stage| !has_stage(reachable, stage) && exists(stage))
+}
+
+fn has_stage(stages: &[ApiStage], stage: &ApiStage) -> bool {
+    stages.iter().any(|own| own.api_id == stage.api_id && own.stage == stage.stage)
 }
 
 fn key_name(key: &ApiKey) -> String {

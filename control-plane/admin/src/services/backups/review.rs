@@ -1,5 +1,7 @@
 //! Compares the rows of a restore with the current state: finds the credentials that they revive, and the guards that they weaken.
 
+use std::collections::BTreeMap;
+
 use prost::Message;
 use sluice_model::codes;
 use sluice_plan::{
@@ -11,7 +13,7 @@ use sluice_plan::{
 };
 use sluice_proto::{
     admin::RetainedRevocations,
-    model::{ApiKey, Diagnostic, IamAccessKey, TrustStore, UsagePlanKey},
+    model::{ApiKey, Diagnostic, IamAccessKey, TrustStore, UsagePlan, UsagePlanKey},
     raft::{BackupRow, StoredRow, Table},
 };
 use sluice_state::{MemoryTables, View};
@@ -66,6 +68,8 @@ pub(super) struct RestoreReview<'a> {
     lineage: Lineage,
     /// The restored rows from which guards are derived.
     restored: MemoryTables,
+    /// The restored usage plans by ID. They precede their keys.
+    plans: BTreeMap<String, UsagePlan>,
     revived: RetainedRevocations,
 }
 
@@ -84,6 +88,7 @@ impl<'a> RestoreReview<'a> {
             revocations,
             lineage,
             restored: MemoryTables::new(),
+            plans: BTreeMap::new(),
             revived: RetainedRevocations::default(),
         }
     }
@@ -97,6 +102,10 @@ impl<'a> RestoreReview<'a> {
             Table::ApiKey => self.api_key(&row)?,
             Table::IamAccessKey => self.access_key(&row),
             Table::TrustStore => self.trust_store(&row)?,
+            Table::Plan if self.lineage != Lineage::OtherCluster => {
+                self.plans.extend(decode::<UsagePlan>(&row).map(|(_, plan)| (plan.id.clone(), plan)));
+                None
+            }
             Table::PlanKey if self.is_former_membership(&row) && self.revocations == Revocations::Retained => {
                 return Ok(None);
             }
@@ -147,8 +156,9 @@ impl<'a> RestoreReview<'a> {
 
     /// Returns whether the row puts a key back into a plan from which it was removed, and records that.
     fn is_former_membership(&mut self, row: &BackupRow) -> bool {
-        let member = decode::<UsagePlanKey>(row).filter(|_| self.lineage != Lineage::OtherCluster);
-        let revived = member.and_then(|(_, member)| credentials::revived_membership(self.current, &member));
+        let Some((_, member)) = decode::<UsagePlanKey>(row) else { return false };
+        let Some(plan) = self.plans.get(&member.plan_id) else { return false };
+        let revived = credentials::revived_membership(self.current, &member, plan);
         revived.map(|description| self.add(description)).is_some()
     }
 
@@ -187,7 +197,12 @@ impl<'a> RestoreReview<'a> {
         let restored = View(&self.restored);
         let comparison = Comparison::new(self.current, &restored, self.cache, self.now_ms, &|_| true);
         let weakened = review(comparison, &ChangedObjects::from_restored(self.current, &restored));
-        let weakened = weakened.iter().map(Weakening::to_warning);
+        let reattached = self.plans.values().flat_map(|plan| credentials::reattached_stages(self.current, plan));
+        let reattached = reattached.map(|access| {
+            let hint = "if that is not intended, run `sluice plan detach` after the restore";
+            warning(codes::REVOCATION_REMOVED, "", format!("the restore lets {access} again"), hint)
+        });
+        let weakened = weakened.iter().map(Weakening::to_warning).chain(reattached);
         if self.revocations == Revocations::Retained {
             return Findings { warnings: weakened.collect(), retained: Some(self.revived) };
         }
