@@ -43,6 +43,12 @@ pub fn authorizer(api: &RestApi) -> Option<Authorizer> {
     Some(leveled(authorizer))
 }
 
+/// Returns whether any of the defaults becomes a setting of single routes.
+pub fn changes_routes(defaults: &ApiDefaults) -> bool {
+    let has_guard = defaults.authorizer.is_some() || defaults.api_key_required();
+    has_guard || defaults.backend.is_some() || !defaults.request_headers.is_empty()
+}
+
 /// Returns whether the default authorizer covers `route`, such as `GET /pets`, if that has no authorization of its own.
 pub fn authorizes(defaults: &ApiDefaults, route: &str) -> bool {
     defaults.authorizer.is_some() && !is_excepted(defaults, |exceptions| &exceptions.authorizer, route)

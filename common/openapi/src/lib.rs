@@ -20,6 +20,7 @@ mod integration;
 mod model;
 mod model_name;
 mod node;
+mod notes;
 mod operation;
 mod parameter;
 mod patch;
@@ -48,6 +49,7 @@ pub use crate::{
     authorizer::HTTP_JWT_ALGORITHMS,
     base_path::BasePath,
     http::ImportedHttpApi,
+    notes::{APPLIED_DEFAULTS, FileNotes, UnenforcedScheme},
     schema::{each_reference, model_at},
     text::count_nodes,
     write::{Extensions, Format, Written, write, write_http},
@@ -147,6 +149,7 @@ pub fn read_as(
     parameters: &Parameters,
 ) -> Result<Imported, Diagnostics> {
     read_parsed(protocol, text, parse(text, file_name, parameters)?, options, |_, _, _| {})
+        .map(|(imported, _)| imported)
 }
 
 /// Returns a file as JSON with its CloudFormation functions evaluated, or `None` if that fails.
@@ -167,6 +170,21 @@ pub fn read_rewritten(
     parameters: &Parameters,
     rewrite: &dyn Fn(&mut Value) -> Diagnostics,
 ) -> Result<Imported, Diagnostics> {
+    read_with_notes(protocol, text, file_name, options, parameters, rewrite).map(|(imported, _)| imported)
+}
+
+/// Like [`read_rewritten`], but also returns the facts about the file that the API's documents do not retain.
+///
+/// # Errors
+/// The errors that `rewrite` returns, or those of the file.
+pub fn read_with_notes(
+    protocol: Option<Protocol>,
+    text: &[u8],
+    file_name: &str,
+    options: &Options<'_>,
+    parameters: &Parameters,
+    rewrite: &dyn Fn(&mut Value) -> Diagnostics,
+) -> Result<(Imported, FileNotes), Diagnostics> {
     let (mut root, spellings, problems) = parse(text, file_name, parameters)?;
     if let Some(errors) = root.as_mut().map(rewrite).filter(Diagnostics::has_errors) {
         return Err(errors);
@@ -180,24 +198,24 @@ fn read_parsed(
     (root, spellings, problems): (Option<Value>, Spellings, Problems),
     options: &Options<'_>,
     add_documentation: fn(&Document<'_>, BasePath, &mut RestApi),
-) -> Result<Imported, Diagnostics> {
+) -> Result<(Imported, FileNotes), Diagnostics> {
     let detect = || Some(detect::protocol(root.as_ref()?, text, options.backend.is_some()));
     match protocol.or_else(detect).unwrap_or_default() {
         Protocol::Rest => {
-            let (api, warnings) = convert(root, spellings, problems, |document| {
+            let ((api, notes), warnings) = convert(root, spellings, problems, |document| {
                 let mut api = api(document, options);
                 add_documentation(document, options.base_path, &mut api.rest_api);
-                api
+                (api, FileNotes::take(document))
             })?;
-            Ok(Imported::Rest(ImportedApi { warnings, ..api }))
+            Ok((Imported::Rest(ImportedApi { warnings, ..api }), notes))
         }
         Protocol::Http => {
-            let (api, warnings) = convert(root, spellings, problems, |document| {
+            let ((api, notes), warnings) = convert(root, spellings, problems, |document| {
                 let mut api = http::read(document, options);
                 add_documentation(document, options.base_path, &mut api.api);
-                api
+                (api, FileNotes::take(document))
             })?;
-            Ok(Imported::Http(ImportedHttpApi { warnings, ..api }))
+            Ok((Imported::Http(ImportedHttpApi { warnings, ..api }), notes))
         }
         Protocol::WebSocket => {
             let error = Diagnostic::error("wrong-protocol", "", "an OpenAPI file cannot describe a WebSocket API");

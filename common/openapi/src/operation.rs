@@ -60,7 +60,7 @@ impl Operations<'_> {
         } else {
             operation.document.problems.tolerating_missing_models(read_models)
         };
-        let authorization = self.security.of_operation(&root, operation);
+        let authorization = self.security.of_operation(&root, operation, &format!("{verb} {path}"));
         let mut method_integration = integration::read(operation);
         if let (None, Some(backend)) = (&method_integration, self.backend) {
             method_integration = Some(backend.integration(path, verb));

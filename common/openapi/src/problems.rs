@@ -15,7 +15,7 @@ use sluice_model::{
     limits::DIAGNOSTICS_MAX,
 };
 
-use crate::expansion::Expansion;
+use crate::{expansion::Expansion, notes::UnenforcedScheme};
 
 /// How many instances of a repeated warning are listed before the rest are only counted.
 const LISTED_ONE_BY_ONE: usize = 10;
@@ -33,6 +33,8 @@ pub(crate) struct Problems {
     tolerates_missing_models: Cell<bool>,
     /// Tracks the size of the imported configuration. The import stops with an error if it exceeds the limit.
     pub(crate) expansion: Expansion,
+    /// The routes behind each `security-not-enforced` warning.
+    pub(crate) unenforced_schemes: RefCell<Vec<UnenforcedScheme>>,
 }
 
 impl Problems {

@@ -12,6 +12,7 @@ use crate::{
     authorizer::{self, AUTH_TYPE, COGNITO},
     fields,
     node::{Dialect, Document, Node},
+    notes::UnenforcedScheme,
 };
 
 /// The field of a security scheme that has its authorizer.
@@ -104,8 +105,8 @@ impl Schemes {
         }
     }
 
-    /// Returns the authorization requirements of `operation`, falling back to the file's top-level `security`.
-    pub(crate) fn of_operation(&self, root: &Node<'_>, operation: &Node<'_>) -> Authorization {
+    /// Returns the authorization requirements of `operation`, falling back to the file's top-level `security`. `route` is its name.
+    pub(crate) fn of_operation(&self, root: &Node<'_>, operation: &Node<'_>, route: &str) -> Authorization {
         let owner = if operation.field("security").is_some() { operation } else { root };
         let requirements = owner.items_of("security");
         let mut authorization =
@@ -113,6 +114,10 @@ impl Schemes {
         for requirement in &requirements {
             for (name, scopes) in requirement.entries() {
                 self.require(name, &scopes, requirement, &mut authorization);
+                if let Some(Scheme::Unenforced { at, .. }) = self.schemes.get(name) {
+                    let unenforced = UnenforcedScheme { route: route.to_owned(), at: at.clone() };
+                    operation.document.problems.unenforced_schemes.borrow_mut().push(unenforced);
+                }
             }
             self.reject_combined_authorizers(requirement);
         }

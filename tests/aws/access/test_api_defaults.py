@@ -270,6 +270,30 @@ def test_an_export_has_the_effect_and_names_the_rest(cluster, tmp_path, backend,
 
 
 @pytest.mark.parametrize("kind", KINDS)
+def test_an_export_cannot_detach_routes_from_their_defaults(cluster, tmp_path, backend, kind):
+    shop = Shop(cluster, tmp_path, kind, KEYS | {"backend": {"url": backend}})
+    shop.file.write_text(cluster.run("api", "export", shop.name).stdout)
+    for arguments in (["api", "import", shop.file, "--update", shop.name], ["apply", "-f", shop.configuration()]):
+        refused = cluster.run(*arguments)
+        assert refused.returncode != 0 and "no longer follow this API's defaults" in refused.stderr
+    shop.generate("/health")
+    shop.apply("--fail-on-warnings")
+
+
+@pytest.mark.parametrize("kind", KINDS)
+def test_a_default_authorizer_settles_no_warning_about_its_exceptions(cluster, tmp_path, backend, kind):
+    authorizer = {"type": "JWT", "jwtConfiguration": {"issuer": "https://127.0.0.1:9", "audience": ["shop"]}}
+    defaults = {"authorizer": authorizer, "backend": {"url": backend}, "exceptions": {"authorizer": ["/health"]}}
+    shop = Shop(cluster, tmp_path, kind, defaults)
+    shop.generate(**BEARER | {"paths": {"/health": {"get": {"security": []}}, "/report": {"get": {}}}})
+    shop.apply("--fail-on-warnings")
+    shop.generate(**BEARER | {"paths": {"/health/": {"get": {"security": []}, "delete": {}}}})
+    for arguments in (["api", "import", shop.file, "--update", shop.name], ["apply", "-f", shop.configuration()]):
+        stopped = cluster.run(*arguments, "--fail-on-warnings")
+        assert stopped.returncode != 0 and "security-not-enforced" in stopped.stderr and "DELETE /health" in stopped.stderr
+
+
+@pytest.mark.parametrize("kind", KINDS)
 def test_get_and_apply_round_trip_the_defaults(cluster, tmp_path, backend, kind):
     shop = Shop(cluster, tmp_path, kind, KEYS | {"backend": {"url": backend}, "requestHeaders": {"X-Secret": "hush"}})
     (tmp_path / "saved.json").write_text(cluster.run("get", kind, shop.name).stdout)

@@ -68,7 +68,7 @@ impl RouteReader<'_> {
         fields::OPERATION.check_except(operation, &["isDefaultRoute"]);
         operation.field(request_validator::USE).iter().for_each(warn_rest_only);
         operation.document.problems.tolerating_missing_models(|| follow_schema_references(operation));
-        let authorization = self.security.of_operation(&operation.document.root(), operation);
+        let authorization = self.security.of_operation(&operation.document.root(), operation, &key);
         let mut route = Route {
             level: LEVEL,
             route_key: key,

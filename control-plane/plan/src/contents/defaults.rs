@@ -1,8 +1,9 @@
 //! Prepares an API's defaults for storage, and relates them to an imported file.
 
 use sluice_model::{CredentialKey, codes, defaults, protocol::Protocol};
+use sluice_openapi::{APPLIED_DEFAULTS, FileNotes};
 use sluice_proto::{
-    model::{Diagnostic, RestApi},
+    model::{ApiDefaults, Diagnostic, RestApi},
     raft::Table,
 };
 
@@ -10,7 +11,7 @@ use super::{Contents, routes::add_under};
 use crate::{
     StateView,
     document::read::{self, resolve_vpc_link},
-    error::fault,
+    error::{AdminError, fault},
     protocol::check_authorizer,
     team::SealedValueCheck,
 };
@@ -49,14 +50,37 @@ fn missing_link(view: &StateView, api_id: &str, link: &str) -> Option<Diagnostic
 }
 
 impl Contents {
-    /// Removes the warnings about an imported file that the API's defaults make untrue.
-    pub fn remove_settled_warnings(&self, warnings: &mut Vec<Diagnostic>) {
-        let Some(defaults) = &self.rest_api.defaults else { return };
+    /// Relates an imported file to the API's defaults, and removes the warnings that those make untrue.
+    ///
+    /// # Errors
+    /// The file is an export with applied defaults. Its routes would have their own copies, which no later change of a default reaches.
+    pub fn relate_to_defaults(&self, notes: &FileNotes, warnings: &mut Vec<Diagnostic>) -> Result<(), AdminError> {
+        let Some(defaults) = &self.rest_api.defaults else { return Ok(()) };
+        if notes.has_applied_defaults && defaults::changes_routes(defaults) {
+            let message = "the file is an export that has an API's defaults in each route, so these routes would no longer \
+                           follow this API's defaults";
+            let hint = "import the API's source file, or edit the output of `sluice get` and apply it";
+            return Err(AdminError::invalid(APPLIED_DEFAULTS, message, hint));
+        }
         if defaults.backend.is_some() {
             warnings.retain(|warning| warning.code != codes::INTEGRATION_MISSING.name());
         }
         if defaults.authorizer.is_some() {
-            warnings.retain(|warning| warning.code != codes::SECURITY_NOT_ENFORCED.name());
+            warnings.retain_mut(|warning| {
+                warning.code != codes::SECURITY_NOT_ENFORCED.name() || limit_to_exceptions(warning, defaults, notes)
+            });
         }
+        Ok(())
     }
+}
+
+/// Makes the warning about a security scheme name a route that the default authorizer does not cover. Returns false if there is none.
+fn limit_to_exceptions(warning: &mut Diagnostic, settings: &ApiDefaults, notes: &FileNotes) -> bool {
+    let mut uses = notes.unenforced_schemes.iter().filter(|scheme| scheme.at == warning.at);
+    let Some(excepted) = uses.find(|scheme| !defaults::authorizes(settings, &scheme.route)) else { return false };
+    warning.hint = format!(
+        "{} is an exception from the default authorizer; narrow that exception, or give the operation `security: []`",
+        excepted.route
+    );
+    true
 }

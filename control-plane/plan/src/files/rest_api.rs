@@ -16,7 +16,7 @@
 //! If `openapi` is set, that file defines everything except the stages, `defaults`, `disableExecuteApiEndpoint` and `relaxedChecks`.
 
 use sluice_model::{AwsAccount, protocol::Protocol};
-use sluice_openapi::{Options, source::Parameters};
+use sluice_openapi::{FileNotes, Options, source::Parameters};
 use sluice_proto::{
     admin::Object,
     model::{Authorizer, Diagnostic, GatewayResponse, Method, Model, RequestValidator, Resource, RestApi},
@@ -47,6 +47,7 @@ const NAMED_BY_PLACE: [(&str, &str); 3] = [("id", LEADER_MAKES_IT), ("apiId", BY
 /// The desired state of an API, parsed from a configuration file.
 struct ApiSpec {
     contents: Contents,
+    notes: FileNotes,
     stages: Vec<StageSpec>,
     warnings: Vec<Diagnostic>,
 }
@@ -62,7 +63,7 @@ pub(super) fn plan(
     let view = planner.view;
     let api_id = present_id.clone().unwrap_or_else(|| planner.ids.api(|id| read::api_exists(view, id)));
     let present = present_id.as_ref().and_then(|id| Contents::load(planner.view, id));
-    let ApiSpec { mut contents, mut stages, mut warnings } = desired(planner, object, protocol, &api_id, files)?;
+    let ApiSpec { mut contents, notes, mut stages, mut warnings } = desired(planner, object, protocol, &api_id, files)?;
     if let (Some(present), None) = (&present, &object.openapi) {
         // Files do not contain import warnings or notes, so preserve the stored ones.
         contents.rest_api.warnings.clone_from(&present.rest_api.warnings);
@@ -70,7 +71,7 @@ pub(super) fn plan(
     }
     let owner = Owner { api_id: api_id.clone(), now: seconds(planner.now_ms) };
     let mut contents = settled(contents, present.as_ref(), &owner, planner.ids);
-    contents.remove_settled_warnings(&mut warnings);
+    contents.relate_to_defaults(&notes, &mut warnings).map_err(|error| error.under("openapi"))?;
     if files.secrets == SecretMode::Ignore {
         warnings.extend(replace_in_defaults(&mut contents, present.as_ref()));
         warnings.extend(replace_in_methods(&mut contents, present.as_ref()));
@@ -137,15 +138,15 @@ fn desired(
     if let Some(fields) = default_authorizer.and_then(serde_json::Value::as_object_mut) {
         route_api::convert_authorizer(fields);
     }
-    let (contents, warnings) = match &object.openapi {
+    let (contents, notes, warnings) = match &object.openapi {
         Some(text) => {
             let account = read::aws_account(planner.view);
             from_openapi(&mut spec, object, text, protocol, api_id, account, files)?
         }
-        None => (from_spec(&mut spec, object, protocol), Vec::new()),
+        None => (from_spec(&mut spec, object, protocol), FileNotes::default(), Vec::new()),
     };
     if spec.faults.is_empty() {
-        Ok(ApiSpec { contents, stages, warnings })
+        Ok(ApiSpec { contents, notes, stages, warnings })
     } else {
         Err(AdminError::faults(spec.faults))
     }
@@ -159,7 +160,7 @@ fn from_openapi(
     api_id: &str,
     account: AwsAccount,
     files: &Files,
-) -> Result<(Contents, Vec<Diagnostic>), AdminError> {
+) -> Result<(Contents, FileNotes, Vec<Diagnostic>), AdminError> {
     // The caller has already loaded the file that `openapi` points to.
     spec.take("openapi");
     let backend = spec.take_text("backend");
@@ -173,7 +174,7 @@ fn from_openapi(
     spec.nothing_left();
     let options = Options { api_id, name: Some(&object.name), backend: backend.as_deref(), ..Options::default() };
     let resolve = |root: &mut serde_json::Value| files.references.resolve_openapi(root);
-    match sluice_openapi::read_rewritten(
+    match sluice_openapi::read_with_notes(
         Some(protocol),
         text.as_bytes(),
         &object.source,
@@ -181,7 +182,7 @@ fn from_openapi(
         &parameters,
         &resolve,
     ) {
-        Ok(imported) => {
+        Ok((imported, notes)) => {
             let (mut contents, warnings) = Contents::from_import(imported);
             contents.rest_api.defaults = defaults;
             if disable_execute_api_endpoint.is_some() {
@@ -191,7 +192,7 @@ fn from_openapi(
                 contents.rest_api.relaxed_checks = checks;
                 contents.rest_api = sluice_model::level::leveled(contents.rest_api);
             }
-            Ok((contents, warnings))
+            Ok((contents, notes, warnings))
         }
         Err(diagnostics) => {
             let error = AdminError::faults(diagnostics.into_messages()).under("openapi");

@@ -2,8 +2,8 @@
 //!
 //! Backend credentials stay encrypted in the output.
 
-use sluice_model::{Diagnostic, codes, ids::documentation_version_id, protocol::Protocol};
-use sluice_openapi::{Extensions, Format, documentation::Documentation, public, write, write_http};
+use sluice_model::{Diagnostic, codes, defaults, ids::documentation_version_id, protocol::Protocol};
+use sluice_openapi::{APPLIED_DEFAULTS, Extensions, Format, documentation::Documentation, public, write, write_http};
 use sluice_plan::{StateView, cache::compiler::Compiler, contents::Contents, document::read, error::AdminError};
 use sluice_proto::{
     admin::{ExportApiReply, ExportApiRequest},
@@ -49,6 +49,7 @@ pub(super) async fn export<R: Replica>(
     let reply = run_blocking(move || {
         let mut contents = contents(&view, &tools.compiler, &message.api_id, message.stage_name.as_deref())?;
         let is_public = message.format.as_deref() == Some(PUBLIC);
+        let is_marked = has_applied_defaults(&view, &contents) && extensions != Extensions::Only(Vec::new());
         let omitted = take_inexpressible_defaults(&mut contents.rest_api);
         if !is_public {
             contents.methods.iter_mut().for_each(declare_cache_key_headers);
@@ -73,6 +74,9 @@ pub(super) async fn export<R: Replica>(
                 return Err(AdminError::invalid("apiId", "OpenAPI cannot describe a WebSocket API", hint));
             }
         };
+        if is_marked {
+            written.description[APPLIED_DEFAULTS] = true.into();
+        }
         if !omitted.is_empty() {
             // AWS's operations return only the file, so it names them too.
             written.description[OMITTED] = omitted.iter().map(|(field, _)| *field).collect();
@@ -86,6 +90,12 @@ pub(super) async fn export<R: Replica>(
         Ok::<_, AdminError>(ExportApiReply { description_json, diagnostics: written.warnings.into_messages() })
     });
     Ok(admin.read_response(stale, number, reply.await??))
+}
+
+/// Returns whether some settings of the exported routes may come from defaults.
+fn has_applied_defaults(view: &StateView, contents: &Contents) -> bool {
+    let stored = read::by_id::<RestApi>(view, &contents.rest_api.id).and_then(|api| api.defaults);
+    stored.as_ref().is_some_and(defaults::changes_routes)
 }
 
 /// Removes the defaults that did not become settings of routes, and returns the field and a description of each.

@@ -61,6 +61,7 @@ enum Mode {
 /// A parsed file and the caller's import options.
 struct ParsedImport {
     contents: Contents,
+    notes: sluice_openapi::FileNotes,
     warnings: Vec<Diagnostic>,
     api_id: String,
     /// How to update the existing API. `None` creates a new API.
@@ -280,6 +281,18 @@ async fn unreadable_file_error(
     .await
 }
 
+fn parse_base_path(option: Option<&str>) -> Result<BasePath, AdminError> {
+    match option {
+        None | Some("ignore") => Ok(BasePath::Ignore),
+        Some("prepend") => Ok(BasePath::Prepend),
+        Some("split") => Ok(BasePath::Split),
+        Some(other) => {
+            let message = format!("the base path option must be ignore, prepend or split, found `{other}`");
+            Err(AdminError::invalid("basepath", message, ""))
+        }
+    }
+}
+
 fn parse<T: Tables>(
     view: View<T>,
     Upload { bytes, values, aws, protocol, .. }: Upload,
@@ -295,6 +308,7 @@ fn parse<T: Tables>(
         let contents = aws_import::cloned(&view, source, rest_api.clone().unwrap_or_default(), &api_id)?;
         return Ok(ParsedImport {
             contents,
+            notes: sluice_openapi::FileNotes::default(),
             warnings: Vec::new(),
             native_warnings: Vec::new(),
             api_id,
@@ -313,25 +327,17 @@ fn parse<T: Tables>(
     drop(view);
     let text = bytes;
     let file_name = start.file_name;
-    let base_path = match start.basepath.as_deref() {
-        None | Some("ignore") => BasePath::Ignore,
-        Some("prepend") => BasePath::Prepend,
-        Some("split") => BasePath::Split,
-        Some(other) => {
-            let message = format!("the base path option must be ignore, prepend or split, found `{other}`");
-            return Err(AdminError::invalid("basepath", message, ""));
-        }
-    };
+    let base_path = parse_base_path(start.basepath.as_deref())?;
     let options = Options { api_id: &api_id, name: name.as_deref(), backend: start.backend.as_deref(), base_path };
     let resolve = |root: &mut serde_json::Value| references.resolve_openapi(root);
-    let read = |options| sluice_openapi::read_rewritten(protocol, &text, &file_name, &options, &parameters, &resolve);
+    let read = |options| sluice_openapi::read_with_notes(protocol, &text, &file_name, &options, &parameters, &resolve);
     let imported = match (read(options), &existing) {
         (Err(problems), Some(api)) if problems.iter().any(|problem| problem.code == "name-missing") => {
             read(Options { name: Some(&api.document.name), ..options })
         }
         (result, _) => result,
     };
-    let imported = imported.map_err(|diagnostics| AdminError::faults(diagnostics.into_messages()))?;
+    let (imported, notes) = imported.map_err(|diagnostics| AdminError::faults(diagnostics.into_messages()))?;
     let (mut contents, mut warnings) = Contents::from_import(imported);
     references.redact(&mut warnings);
     // With a name, the import renames an existing API, as AWS does.
@@ -349,6 +355,7 @@ fn parse<T: Tables>(
     }
     Ok(ParsedImport {
         contents,
+        notes,
         warnings,
         native_warnings,
         api_id,
@@ -377,7 +384,7 @@ fn planned(
     // title as the name.
     let name = parsed.name.clone().or_else(|| Some(present.as_ref()?.rest_api.name.clone()));
     let mut warnings = parsed.warnings.clone();
-    contents.remove_settled_warnings(&mut warnings);
+    contents.relate_to_defaults(&parsed.notes, &mut warnings)?;
     let file_warnings = warnings.clone();
     // An API of AWS's tools must route as on AWS, unless it has defaults.
     if parsed.aws.is_some() && contents.rest_api.defaults.is_none() {
