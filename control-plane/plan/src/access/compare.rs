@@ -122,7 +122,8 @@ impl ApiComparison {
         if earlier.peek().is_none() || !earlier.all(RouteGuards::needs_credentials) {
             return;
         }
-        let known: BTreeSet<String> = old.routes.keys().map(|name| shape(name)).collect();
+        let known: BTreeSet<String> =
+            old.routes.iter().filter(|(_, route)| !route.is_preflight).map(|(name, _)| shape(name)).collect();
         for (name, route) in &new.routes {
             let is_open = !route.needs_credentials() && !route.is_preflight;
             let is_reported = || self.found.iter().any(|found| found.is_of_routes && found.routes.contains(&**name));
@@ -170,6 +171,12 @@ fn setting_losses(old: &ApiSettings, new: &ApiSettings) -> Vec<Loss> {
         let loss = Loss::certain("relaxedChecks", format!("turns off the check {check} in"), json!(check));
         losses.push(loss.with_hint("if that is not intended, remove it from relaxedChecks"));
     }
+    let is_replaced = |name: &str| new.defaults.request_headers.keys().any(|other| other.eq_ignore_ascii_case(name));
+    for name in old.defaults.request_headers.keys().filter(|name| !is_replaced(name)) {
+        let loss =
+            Loss::possible("defaults.requestHeaders", format!("lets clients set the header {name} in"), json!(name));
+        losses.push(loss.with_hint("if the backend trusts this header, retain it in the defaults"));
+    }
     losses
 }
 
@@ -203,8 +210,14 @@ fn route_pairs<'a>(old: &'a Guards, new: &'a Guards) -> Result<Vec<RoutePair<'a>
     let by_shape = |guards: &'a Guards| -> BTreeMap<String, &'a str> {
         guards.routes.keys().map(|name| (shape(name), &**name)).collect()
     };
-    let old_names = by_shape(old);
+    let mut old_names = by_shape(old);
     let new_names = by_shape(new);
+    // An open preflight route that gets a backend counts as a new route, which takes the requests of others.
+    old_names.retain(|shape, name| {
+        let was = &old.routes[*name];
+        let has_backend = new_names.get(shape).is_some_and(|name| !new.routes[*name].is_preflight);
+        !(was.is_preflight && !was.needs_credentials() && has_backend)
+    });
     let mut names: BTreeSet<(&str, &str)> =
         old_names.iter().filter_map(|(shape, name)| Some((*name, *new_names.get(shape)?))).collect();
     if !old_names.keys().eq(new_names.keys()) {

@@ -124,6 +124,36 @@ fn a_new_open_route_warns_only_if_all_others_have_a_guard() {
 }
 
 #[test]
+fn a_preflight_route_that_gets_a_backend_is_a_new_route() {
+    let proxy = json!({"methodIntegration": {"type": "HTTP_PROXY", "httpMethod": "ANY", "uri": "http://192.0.2.1"}});
+    for others in [json!({"ANY /a": key(), "GET /open": {}}), json!({"GET /a": key()})] {
+        let [old, new] =
+            [json!({}), proxy.clone()].map(|options| merged(others.clone(), json!({"OPTIONS /a": options})));
+        assert!(warnings([routes(old)], [routes(new)]).concat().ends_with(": OPTIONS /a"), "{others}");
+    }
+}
+
+#[test]
+fn a_removed_default_request_header_may_admit_more() {
+    let with_header = |name: &str| with_settings(json!({"defaults": {"requestHeaders": {name: "$context.stage"}}}));
+    assert_eq!(warnings([with_header("X-User")], [with_header("x-user")]), [""; 0]);
+    assert!(warnings([with_header("X-User")], [with_header("X-Other")]).concat().contains("set the header X-User"));
+}
+
+#[test]
+fn a_counted_rule_group_does_not_replace_a_blocking_rule() {
+    let statement = json!({"GeoMatchStatement": {"CountryCodes": ["AQ"]}});
+    let block = json!({"Name": "block", "Priority": 2, "Statement": statement, "Action": {"Block": {}}});
+    let reference = json!({"RuleGroupReferenceStatement": {"ARN": "group"}});
+    let counted = json!({"Name": "group", "Priority": 1, "Statement": reference, "OverrideAction": {"Count": {}}});
+    let group = object("RuleGroup", "group", &json!({"capacity": 50, "rules": [block]}));
+    let acl = |rules: Value| object("WebAcl", "edge", &json!({"defaultAction": {"Allow": {}}, "rules": rules}));
+    let protected = with_settings(json!({"stages": {"prod": {"deploy": true, "webAclArn": "edge"}}}));
+    let found = warnings([group, acl(json!([counted, block])), protected], [acl(json!([counted]))]);
+    assert!(found.concat().contains("web ACL edge"), "{found:?}");
+}
+
+#[test]
 fn a_url_authorizer_warns_if_it_may_admit_more() {
     let with_url = |url: &str, headers: &[&str], ttl: i32| {
         let authorizer = json!({

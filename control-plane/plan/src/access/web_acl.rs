@@ -84,7 +84,8 @@ fn deciding_rules(view: &StateView, rules: &[WafRule], blocking: Outcome) -> Vec
         let reference = rule.statement.as_ref().and_then(|statement| statement.rule_group_reference_statement.as_ref());
         let Some(reference) = reference else { continue };
         let group: RuleGroup = referenced(view, WafKind::RuleGroup, &reference.arn).unwrap_or_default();
-        let blocking = if reference.rule_action_overrides.is_empty() { Outcome::Block } else { Outcome::Unknown };
+        let blocking =
+            if reference.rule_action_overrides.is_empty() && !is_counted { Outcome::Block } else { Outcome::Unknown };
         deciding.extend(deciding_rules(view, &group.rules, blocking));
     }
     deciding
