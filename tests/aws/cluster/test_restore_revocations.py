@@ -1,5 +1,6 @@
 """A restore names the credentials that it revives, and can leave them revoked."""
 
+import json
 import subprocess
 import uuid
 
@@ -121,9 +122,29 @@ def test_a_restore_names_the_access_that_a_detached_or_deleted_plan_regains(clus
     cluster.cli("plan", "detach", plan, incident.api.name, "prod", "--yes")
     command = [SLUICE, "--control", cluster.ready["admin"][0], "cluster", "restore", *incident.source(source)]
     preview = subprocess.run(command, stdin=subprocess.DEVNULL, capture_output=True, text=True, check=False)
-    assert f"the keys of usage plan {plan} call stage prod" in preview.stderr
+    assert f"usage plan {plan} for stage prod" in preview.stderr
+    retained = cluster.cli("cluster", "restore", *incident.source(source), "--retain-revocations", "--yes")["retainedRevocations"]
+    assert f"usage plan {plan} for stage prod" in str(retained)
+    assert incident.valid() == set()
 
     cluster.cli("plan", "delete", plan, "--yes")
     result = cluster.cli("cluster", "restore", *incident.source(source), "--retain-revocations", "--yes")
     assert incident.names["untouched"] in str(result["retainedRevocations"])
     assert incident.valid() == set()
+
+
+def test_a_restore_names_a_returning_stage_policy_and_overlapping_value(cluster, incident):
+    api, key, user, policy = incident.api.name, incident.names["untouched"], unique("user"), unique("policy")
+    iam = cluster.client("iam")
+    allow = {"Version": "2012-10-17", "Statement": [{"Effect": "Allow", "Action": "execute-api:Invoke", "Resource": "*"}]}
+    arn = iam.create_policy(PolicyName=policy, PolicyDocument=json.dumps(allow))["Policy"]["Arn"]
+    iam.create_user(UserName=user)
+    iam.attach_user_policy(UserName=user, PolicyArn=arn)
+    cluster.cli("api", "deploy", api, "--stage", "debug")
+    revision = incident.admin.revision()["number"]
+    iam.detach_user_policy(UserName=user, PolicyArn=arn)
+    cluster.cli("stage", "delete", api, "debug", "--yes")
+    cluster.cli("key", "rotate", key, "--overlap", "1h")
+    warnings = str(cluster.cli("cluster", "restore", "--to", revision, "--yes")["warnings"])
+    for expected in (f"policies of IAM user {user}", f"brings back stage debug of API {api}", f"a replaced value of API key {key}"):
+        assert expected in warnings

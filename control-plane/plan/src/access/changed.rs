@@ -25,7 +25,11 @@ const API_TABLES: [Table; 5] = [Table::RestApi, Table::Resource, Table::Method, 
 
 /// The rows to compare, by table and key. An API's documents are represented by its row.
 #[derive(Debug, Default)]
-pub struct ChangedObjects(BTreeSet<(Table, Vec<String>)>);
+pub struct ChangedObjects {
+    rows: BTreeSet<(Table, Vec<String>)>,
+    /// Whether the change is a restore, in which nobody has asked for a new object by name.
+    pub(super) is_restore: bool,
+}
 
 impl ChangedObjects {
     /// Selects the objects that `rows` write.
@@ -42,7 +46,7 @@ impl ChangedObjects {
                     delete.row.iter().filter(has_successor).for_each(|row| changed.add(row));
                 }
                 Some(row_change::Kind::ReplaceParts(replace)) if replace.expected_version != Some(0) => {
-                    changed.0.insert((Table::RestApi, vec![replace.api_id.clone()]));
+                    changed.rows.insert((Table::RestApi, vec![replace.api_id.clone()]));
                 }
                 Some(row_change::Kind::ReplaceParts(_)) | None => {}
             }
@@ -50,30 +54,33 @@ impl ChangedObjects {
         changed
     }
 
-    /// Selects every stage, domain and web ACL of a restored state, and the `current` domains, whose requests a wildcard domain can take.
-    /// Revived credentials are reported separately.
+    /// Selects every stage, domain, web ACL and IAM identity of a restored state, and the `current` domains, whose requests a wildcard
+    /// domain can take. Revived credentials are reported separately.
     pub fn from_restored(current: &StateView, restored: &StateView) -> Self {
         let keys = |view: &StateView, table| {
             view.list::<&str>(table, &[], None, usize::MAX - 1).items.into_iter().map(move |(key, _)| (table, key))
         };
-        let tables = [Table::Account, Table::Stage, Table::DomainName, Table::WebAcl];
+        let tables = [Table::Account, Table::Stage, Table::DomainName, Table::WebAcl, Table::IamUser, Table::IamRole];
         let of_restored = tables.into_iter().flat_map(|table| keys(restored, table));
-        Self(of_restored.chain(keys(current, Table::DomainName)).collect())
+        Self { rows: of_restored.chain(keys(current, Table::DomainName)).collect(), is_restore: true }
     }
 
     /// Returns whether the review of a restored state reads the rows of `table`.
     pub fn is_read_after_restore(table: Table) -> bool {
         let is_of_api = matches!(table, Table::RestApi | Table::Deployment | Table::Part | Table::Content);
-        is_of_api || (TABLES.contains(&table) && !matches!(table, Table::ApiKey | Table::IamAccessKey))
+        let is_of_identity = matches!(table, Table::IamUser | Table::IamRole | Table::IamPolicy);
+        is_of_api
+            || is_of_identity
+            || (TABLES.contains(&table) && !matches!(table, Table::ApiKey | Table::IamAccessKey))
     }
 
     /// Returns whether no guard can have changed.
     pub fn is_empty(&self) -> bool {
-        self.0.is_empty()
+        self.rows.is_empty()
     }
 
     pub(super) fn keys(&self, table: Table) -> impl Iterator<Item = &[String]> {
-        self.0.iter().filter(move |(own, _)| *own == table).map(|(_, key)| key.as_slice())
+        self.rows.iter().filter(move |(own, _)| *own == table).map(|(_, key)| key.as_slice())
     }
 
     fn add_put(&mut self, put: &PutRow) {
@@ -87,9 +94,9 @@ impl ChangedObjects {
 
     fn add(&mut self, row: &RowRef) {
         if API_TABLES.contains(&row.table()) {
-            self.0.insert((Table::RestApi, row.key.iter().take(1).cloned().collect()));
+            self.rows.insert((Table::RestApi, row.key.iter().take(1).cloned().collect()));
         } else if TABLES.contains(&row.table()) {
-            self.0.insert((row.table(), row.key.clone()));
+            self.rows.insert((row.table(), row.key.clone()));
         }
     }
 }

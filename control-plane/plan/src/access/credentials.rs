@@ -31,15 +31,18 @@ fn valid_values(key: &ApiKey, now: i64) -> BTreeSet<&str> {
 
 /// Describes the key or values that are valid in `restored` but not in `current`, which is `None` if the key was deleted.
 pub fn revived_key(current: Option<&ApiKey>, restored: &ApiKey, now: i64) -> Option<String> {
-    let valid = current.map(|key| valid_values(key, now)).unwrap_or_default();
-    if valid_values(restored, now).is_subset(&valid) {
-        return None;
-    }
+    let valid_at = |time| current.map(|key| valid_values(key, time)).unwrap_or_default();
+    // A value that is about to expire must not become permanent either.
+    let overlaps = current.iter().flat_map(|key| &key.previous_values).map(|previous| previous.expires_date());
+    let expiries = overlaps.chain(current.and_then(|key| key.expires_date)).filter(|date| *date > now);
+    let time =
+        [now].into_iter().chain(expiries).find(|time| !valid_values(restored, *time).is_subset(&valid_at(*time)))?;
     let name = key_name(restored);
     Some(match current {
         None => format!("the deleted API key {name}"),
         Some(key) if key.enabled == Some(false) => format!("the disabled API key {name}"),
-        Some(_) if valid.is_empty() => format!("the expired API key {name}"),
+        Some(_) if valid_at(now).is_empty() => format!("the expired API key {name}"),
+        Some(_) if valid_at(time).is_empty() => format!("API key {name}, after its expiry,"),
         Some(_) => format!("a replaced value of API key {name}"),
     })
 }
@@ -89,12 +92,12 @@ pub fn revived_membership(current: &StateView, member: &UsagePlanKey, restored: 
     is_revived.then(|| format!("API key {} in its former usage plan {}", key_name(&key), restored.name))
 }
 
-/// Describes the stages that a restore attaches to an existing plan again.
-pub fn reattached_stages(current: &StateView, restored: &UsagePlan) -> Vec<String> {
+/// Returns the stages that a restore attaches to an existing plan again, each with a description.
+pub fn reattached_stages(current: &StateView, restored: &UsagePlan) -> Vec<(ApiStage, String)> {
     let Some(plan) = read::by_id::<UsagePlan>(current, &restored.id) else { return Vec::new() };
     let describe = |stage: &ApiStage| {
         let api = api_name(current, &stage.api_id);
-        format!("the keys of usage plan {} call stage {} of API {api}", plan.name, stage.stage)
+        (stage.clone(), format!("usage plan {} for stage {} of API {api}", plan.name, stage.stage))
     };
     regained_stages(current, &plan.api_stages, restored).map(describe).collect()
 }

@@ -11,6 +11,7 @@ mod compare;
 pub mod credentials;
 mod domains;
 mod guards;
+mod identities;
 mod listing;
 mod parts;
 pub mod policy;

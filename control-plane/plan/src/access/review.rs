@@ -16,6 +16,7 @@ use super::{
     credentials::{TrustChange, access_key_weakening, key_weakening, trust_losses},
     domains::{self, Target},
     guards::{ApiVersion, Guards},
+    identities,
     parts::GuardCache,
     policy::names_stages,
     weakening::{Loss, Weakening},
@@ -73,6 +74,13 @@ pub fn review(comparison: Comparison<'_>, changed: &ChangedObjects) -> Vec<Weake
     let mut review = Review { states: comparison, apis: BTreeMap::new(), others: Vec::new() };
     changed.keys(Table::RestApi).for_each(|key| review.definition(&key.concat()));
     changed.keys(Table::Stage).for_each(|key| review.stage(key));
+    if changed.is_restore {
+        changed.keys(Table::Stage).for_each(|key| review.returning_stage(key));
+    }
+    for table in [Table::IamUser, Table::IamRole] {
+        let weakening = |key| identities::weakening(comparison.before, comparison.after, table, key);
+        review.others.extend(changed.keys(table).filter_map(weakening));
+    }
     changed.keys(Table::DomainName).for_each(|key| review.domain(key));
     changed.keys(Table::TrustStore).for_each(|key| review.trust_store(key));
     changed_web_acls(comparison.after, changed).iter().for_each(|key| review.web_acl(key));
@@ -183,6 +191,16 @@ impl Review<'_> {
         let starts_serving = old_settings.percent_traffic() == 0.0 && new_settings.percent_traffic() > 0.0;
         let is_reported = old_settings.deployment_id == new_settings.deployment_id && !starts_serving;
         compare(old_canary.as_ref().filter(|_| is_reported).unwrap_or(&old_served), &new_canary);
+    }
+
+    /// Reports a stage that a restore adds to an existing API. It may have been deleted to close it.
+    fn returning_stage(&mut self, key: &[String]) {
+        let before = self.states.before;
+        let [api_id, stage] = key else { return };
+        if read::api_exists(before, api_id) && !read::exists(before, Table::Stage, key) {
+            let loss = Loss::possible("stages", "brings back", json!(null));
+            self.api(api_id).entry(loss.with_hint("if it was deleted on purpose, delete it again"), Some(stage));
+        }
     }
 
     fn domain(&mut self, key: &[String]) {

@@ -102,10 +102,7 @@ impl<'a> RestoreReview<'a> {
             Table::ApiKey => self.api_key(&row)?,
             Table::IamAccessKey => self.access_key(&row),
             Table::TrustStore => self.trust_store(&row)?,
-            Table::Plan if self.lineage != Lineage::OtherCluster => {
-                self.plans.extend(decode::<UsagePlan>(&row).map(|(_, plan)| (plan.id.clone(), plan)));
-                None
-            }
+            Table::Plan if self.lineage != Lineage::OtherCluster => self.plan(&row),
             Table::PlanKey if self.is_former_membership(&row) && self.revocations == Revocations::Retained => {
                 return Ok(None);
             }
@@ -154,6 +151,23 @@ impl<'a> RestoreReview<'a> {
         Some(StoredRow { document: credentials::inactive_access_key(restored).encode_to_vec().into(), ..stored })
     }
 
+    /// Returns the row without the stages that were detached from the plan, if there are any.
+    fn plan(&mut self, row: &BackupRow) -> Option<StoredRow> {
+        let (mut stored, mut plan) = decode::<UsagePlan>(row)?;
+        self.plans.insert(plan.id.clone(), plan.clone());
+        let reattached = credentials::reattached_stages(self.current, &plan);
+        if reattached.is_empty() {
+            return None;
+        }
+        for (stage, description) in reattached {
+            let key = [stage.api_id.clone(), stage.stage.clone()];
+            plan.api_stages.retain(|other| *other != stage);
+            stored.refs.retain(|row| row.table() != Table::Stage || row.key != key);
+            self.add(description);
+        }
+        Some(StoredRow { document: plan.encode_to_vec().into(), ..stored })
+    }
+
     /// Returns whether the row puts a key back into a plan from which it was removed, and records that.
     fn is_former_membership(&mut self, row: &BackupRow) -> bool {
         let Some((_, member)) = decode::<UsagePlanKey>(row) else { return false };
@@ -197,12 +211,7 @@ impl<'a> RestoreReview<'a> {
         let restored = View(&self.restored);
         let comparison = Comparison::new(self.current, &restored, self.cache, self.now_ms, &|_| true);
         let weakened = review(comparison, &ChangedObjects::from_restored(self.current, &restored));
-        let reattached = self.plans.values().flat_map(|plan| credentials::reattached_stages(self.current, plan));
-        let reattached = reattached.map(|access| {
-            let hint = "if that is not intended, run `sluice plan detach` after the restore";
-            warning(codes::REVOCATION_REMOVED, "", format!("the restore lets {access} again"), hint)
-        });
-        let weakened = weakened.iter().map(Weakening::to_warning).chain(reattached);
+        let weakened = weakened.iter().map(Weakening::to_warning);
         if self.revocations == Revocations::Retained {
             return Findings { warnings: weakened.collect(), retained: Some(self.revived) };
         }
