@@ -52,12 +52,13 @@ pub fn removal(node: &Node, actor: &str) -> RemovedNode {
 /// Returns the record for an absent data node that is removed without an operator, with the risks that nobody was warned of.
 pub fn unattended_removal(node: &Node, actor: &str) -> RemovedNode {
     let presence = node.presence.unwrap_or_default();
+    let may_be_serving = presence.state() == State::Missing && presence.absence() != Absence::Exited;
+    // An ephemeral node that delivers everything leaves at once.
+    let has_failed_to_leave = presence.state() == State::Stopped && node.ephemeral_timeout_ms > 0;
     RemovedNode {
-        may_be_serving: presence.state() == State::Missing && presence.absence() != Absence::Exited,
+        may_be_serving,
         lost_events: presence.pending_events,
-        // An ephemeral node that delivers everything leaves at once.
-        has_lost_reports: (presence.state() == State::Stopped && node.ephemeral_timeout_ms > 0)
-            || presence.vanished_in_outage,
+        has_lost_reports: may_be_serving || has_failed_to_leave || presence.has_undelivered_reports,
         ..removal(node, actor)
     }
 }

@@ -70,7 +70,7 @@ fn has_fifth_level_field(command: &Command) -> bool {
 /// Returns whether an older command carries a field of level 6.
 fn has_sixth_level_field(command: &Command) -> bool {
     let is_new_presence =
-        |presence: &Presence| presence.absence != 0 || presence.vanished_in_outage || presence.ahead_number > 0;
+        |presence: &Presence| presence.absence != 0 || presence.has_undelivered_reports || presence.ahead_number > 0;
     let has_new_field = |node: &Node| {
         let has_membership = !node.name.is_empty() || node.ephemeral_timeout_ms > 0;
         has_membership || node.presence.as_ref().is_some_and(is_new_presence) || !node.data_peer_address.is_empty()

@@ -7,7 +7,7 @@ use sluice_pipeline::{EventSink, LineSink};
 use sluice_proto::telemetry::Series;
 use sluice_telemetry::Metrics;
 use tokio::{
-    sync::{mpsc, oneshot},
+    sync::{mpsc, oneshot, watch},
     task::{LocalSet, spawn_local},
     time::{sleep, timeout},
 };
@@ -32,6 +32,9 @@ const WRITE_TIMEOUT: Duration = Duration::from_secs(2);
 /// The interval between attempts to open the spool directory.
 const REOPEN_INTERVAL: Duration = Duration::from_secs(1);
 
+/// How long a record may be undelivered before it counts as a backlog.
+const BACKLOG_AGE: Duration = Duration::from_secs(2);
+
 /// Settings for reporting metrics and logs.
 #[derive(Debug, Clone)]
 pub struct ReportSettings {
@@ -51,6 +54,7 @@ pub struct Reporter {
     delivery_timeout: oneshot::Sender<Option<Duration>>,
     /// Receives whether everything was delivered.
     ended: oneshot::Receiver<bool>,
+    has_backlog: watch::Receiver<bool>,
 }
 
 impl std::fmt::Debug for Reporter {
@@ -76,16 +80,18 @@ impl Reporter {
         let (queue, messages) = mpsc::channel(QUEUE);
         let (ending, ended) = oneshot::channel();
         let (delivery_timeout, timeout_receiver) = oneshot::channel();
+        let (backlog_sender, has_backlog) = watch::channel(false);
         let sender = Arc::new(QueueSender { queue, meters: meters.clone() });
         let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build()?;
         let connections = Box::new(connections);
         std::thread::Builder::new().name("sluice-report".to_owned()).spawn(move || {
-            let reporting = report(settings, control, (messages, connections), timeout_receiver, meters);
+            let reporting =
+                report(settings, control, (messages, connections), timeout_receiver, backlog_sender, meters);
             let is_delivered = LocalSet::new().block_on(&runtime, reporting);
             // The receiver may have timed out.
             let _ = ending.send(is_delivered);
         })?;
-        Ok(Self { sender, delivery_timeout, ended })
+        Ok(Self { sender, delivery_timeout, ended, has_backlog })
     }
 
     /// Returns the sink to which traffic threads send completed requests.
@@ -96,6 +102,11 @@ impl Reporter {
     /// Returns the sink to which traffic threads send log lines.
     pub fn lines(&self) -> Arc<dyn LineSink> {
         Arc::clone(&self.sender) as Arc<dyn LineSink>
+    }
+
+    /// Watches whether the node has metrics or logs that no control node has stored for some seconds.
+    pub fn has_backlog(&self) -> watch::Receiver<bool> {
+        self.has_backlog.clone()
     }
 
     /// Reports the function series that `take` returns. It is called at the end of each second.
@@ -135,6 +146,7 @@ async fn report(
     control: ControlNodes,
     (queue, connections): Sources,
     mut delivery_timeout: oneshot::Receiver<Option<Duration>>,
+    has_backlog: watch::Sender<bool>,
     meters: Meters,
 ) -> bool {
     let ReportSettings { folder: directory, spool_bytes, series_max, destination } = settings;
@@ -149,6 +161,7 @@ async fn report(
     if !is_on_disk {
         spawn_local(switch_to_disk(Rc::clone(&spool), open, readers));
     }
+    spawn_local(watch_backlog(Rc::clone(&spool), has_backlog));
     let collector = Collector {
         queue,
         spool: Rc::clone(&spool),
@@ -174,6 +187,15 @@ async fn report(
     }
     spool.abandon_batches();
     is_delivered
+}
+
+async fn watch_backlog(current: CurrentSpool, has_backlog: watch::Sender<bool>) {
+    loop {
+        let spool = Rc::clone(&current.borrow());
+        let number = spool.last_active();
+        sleep(BACKLOG_AGE).await;
+        has_backlog.send_replace(!spool.is_stored_up_to(number));
+    }
 }
 
 /// The settings of the tasks that send queued metrics and logs to the control nodes and the optional access log URL.

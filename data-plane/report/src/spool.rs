@@ -204,6 +204,16 @@ impl Spool {
         has_delivered(&self.files.borrow())
     }
 
+    /// Returns the number of the last record that is not an idle frame.
+    pub(crate) fn last_active(&self) -> u64 {
+        self.files.borrow().last_active
+    }
+
+    /// Returns whether a control node has the records up to `number`.
+    pub(crate) fn is_stored_up_to(&self, number: u64) -> bool {
+        self.files.borrow().cursors.iter().take(COPIES).any(|cursor| cursor.passed >= number)
+    }
+
     async fn until(&self, is_so: impl Fn(&Files) -> bool) {
         loop {
             let moved = self.moved.notified();

@@ -82,13 +82,16 @@ pub use socket_store::use_socket_store;
 const UPKEEP_INTERVAL: Duration = Duration::from_secs(5);
 /// How long an ephemeral node waits for control nodes to store its last metrics and logs. It has no next start to send them.
 const LAST_DELIVERY_TIMEOUT: Duration = Duration::from_secs(10);
+/// The same for a node that an operator removes. With the default drain delay, it ends within the removal's default timeout.
+const REMOVAL_DELIVERY_TIMEOUT: Duration = Duration::from_secs(30);
 
 /// A running data node.
 #[derive(Debug)]
 pub struct DataNode {
     addresses: Addresses,
     drain: Arc<Drain>,
-    order_task: Option<AbortOnDropHandle<()>>,
+    /// The tasks that follow drain orders and report the backlog. A shutdown takes over from both.
+    watchers: [Option<AbortOnDropHandle<()>>; 2],
     cores: Vec<CoreHandle>,
     tasks: TaskTracker,
     stop: DropGuard,
@@ -223,9 +226,9 @@ impl DataNode {
         info!(?addresses, cores = cores.len(), "data node started");
         let drain = Arc::new(new_drain(lifecycle, &settings, &cores, handover, backlog, web_sockets));
         tasks.spawn(report_events(Arc::clone(&drain), configuration.health(), stop.clone()));
-        let order_task = spawn_order_task(&configuration, &drain);
+        let watchers = [spawn_order_task(&configuration, &drain), exporters.report_backlog(configuration.health())];
         let stop = stop.drop_guard();
-        Ok(Self { addresses, drain, order_task, cores, tasks, stop, configuration, peers, logs, exporters })
+        Ok(Self { addresses, drain, watchers, cores, tasks, stop, configuration, peers, logs, exporters })
     }
 
     /// The plaintext client address.
@@ -281,7 +284,9 @@ impl DataNode {
 
     /// Drains the node, then stops it. An ephemeral node also leaves the cluster.
     pub async fn shutdown(self) {
-        drop(self.order_task);
+        drop(self.watchers);
+        let health = self.configuration.health();
+        health.send_modify(|health| health.has_undelivered_reports = true);
         self.configuration.report_draining();
         if let Some(peers) = &self.peers {
             peers.leave();
@@ -304,9 +309,10 @@ impl DataNode {
         }
         self.logs.hand_over();
         let should_leave = self.configuration.should_leave();
-        let is_delivered = self.exporters.finish(should_leave.then_some(LAST_DELIVERY_TIMEOUT)).await;
-        self.drain.report_events(&self.configuration.health());
-        let pending_events = self.configuration.health().borrow().pending_events;
+        let is_delivered = deliver_last_reports(self.exporters, &self.configuration).await;
+        health.send_modify(|health| health.has_undelivered_reports = !is_delivered);
+        self.drain.report_events(&health);
+        let pending_events = health.borrow().pending_events;
         if should_leave && is_delivered && pending_events == 0 {
             self.configuration.leave().await;
         } else {
@@ -324,6 +330,22 @@ impl DataNode {
         drop(self.stop);
         self.tasks.wait().await;
         info!("data node stopped");
+    }
+}
+
+/// Flushes the exporters, and returns whether a control node has all metrics and logs. A node that will not start again waits longer.
+async fn deliver_last_reports(exporters: Exporters, configuration: &Configuration) -> bool {
+    if !configuration.is_ordered_to_leave() {
+        return exporters.finish(configuration.should_leave().then_some(LAST_DELIVERY_TIMEOUT)).await;
+    }
+    // The flush itself always gets its time, also for the sake of the other exporters.
+    let is_removed = async {
+        tokio::time::sleep(LAST_DELIVERY_TIMEOUT).await;
+        or_never(configuration.expulsion().map(ExpulsionWatch::rejected)).await
+    };
+    tokio::select! {
+        is_delivered = exporters.finish(Some(REMOVAL_DELIVERY_TIMEOUT)) => is_delivered,
+        _ = is_removed => false,
     }
 }
 

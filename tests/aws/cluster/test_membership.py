@@ -7,8 +7,9 @@ import time
 
 import pytest
 from availability_support import call
+from daemons import free_address
 from fleet_support import Fleet, log, readiness, stop
-from harness import eventually
+from harness import ACCOUNT, REGION, eventually
 from rotation_support import node_id
 
 
@@ -88,8 +89,8 @@ def test_a_vanished_ephemeral_node_is_removed_and_reported_only_if_it_may_be_ser
     killed.kill()
     frozen.process.send_signal(signal.SIGSTOP)
     fleet.wait_for_members(node_id(permanent))
-    [problem] = fleet.wait_for_problems("removed-node-may-serve")
-    assert problem["at"] == f"data node {frozen_id}"
+    problems = fleet.wait_for_problems("removed-node-may-serve", "removed-node-lost-data")
+    assert [problem["at"] for problem in problems] == [f"data node {frozen_id}"] * 2
     assert "staleNodes" not in fleet.cli("key", "create", "later")
 
     # A supervisor restarts it after status 1.
@@ -168,6 +169,22 @@ def test_a_join_with_a_name_replaces_only_an_absent_holder(fleet):
     stop(successor)
     assert successor.start("--ephemeral").process.wait(60) == 1
     assert "as a permanent node named gateway-0" in log(successor)
+
+
+def test_a_node_that_stops_with_undelivered_logs_is_not_removed_silently(fleet):
+    fleet.start_data_node()
+    # Nothing listens there, so the lines stay in the spool.
+    node = fleet.start_data_node("--name=gateway-0", f"--access-log-url=http://{free_address()}")
+    destination = f"arn:aws:logs:{REGION}:{ACCOUNT}:log-group:/access/pets"
+    api = fleet.deploy("pets", accessLogSettings={"destinationArn": destination, "format": "$context.requestId"})
+    assert call(node, api).status == 200
+    stop(node)
+    fleet.wait_for_presence(node_id(node), "stopped")
+    refused = fleet.run("node", "remove", "gateway-0", "--yes")
+    assert refused.returncode != 0 and "undelivered metrics or logs" in refused.stderr
+    fleet.start_data_node("--name=gateway-0")
+    [problem] = fleet.wait_for_problems("removed-node-lost-data")
+    assert problem["at"] == f"data node {node_id(node)}"
 
 
 def test_a_copy_of_a_running_node_stops_and_can_join_as_a_new_node(fleet, tmp_path):

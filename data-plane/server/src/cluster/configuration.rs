@@ -244,6 +244,11 @@ impl Configuration {
         self.follower.as_ref().map(|follower| (follower.orders(), follower.standing()))
     }
 
+    /// Returns whether an operator is removing the node.
+    pub(crate) fn is_ordered_to_leave(&self) -> bool {
+        self.follower.as_ref().is_some_and(|follower| *follower.orders().borrow() == NodeCommand::Leave)
+    }
+
     /// Reports that the node no longer takes new clients, so that a rejected node does not rely on it.
     pub(crate) fn report_draining(&self) {
         let Some(follower) = &self.follower else { return };

@@ -4,8 +4,11 @@ use std::{io, sync::Arc, time::Duration};
 
 use sluice_function::FunctionMetrics;
 use sluice_pipeline::{EventSink, LineSink, SpanSink};
+use sluice_proto::admin::NodeHealth;
 use sluice_report::Reporter;
 use sluice_telemetry::Metrics;
+use tokio::sync::watch;
+use tokio_util::task::AbortOnDropHandle;
 
 use crate::{
     cluster::configuration::Configuration,
@@ -72,6 +75,17 @@ impl Exporters {
     /// Reports the series of `metrics` to the cluster. Returns false if the node reports nothing.
     pub(crate) fn report_functions(&self, metrics: FunctionMetrics) -> bool {
         self.reporter.as_ref().map(|reporter| reporter.collect_functions(move || metrics.take_series())).is_some()
+    }
+
+    /// Copies the state of the reporter's backlog to `health`, until the returned task is dropped.
+    pub(crate) fn report_backlog(&self, health: watch::Sender<NodeHealth>) -> Option<AbortOnDropHandle<()>> {
+        let mut has_backlog = self.reporter.as_ref()?.has_backlog();
+        let task = tokio::spawn(async move {
+            while has_backlog.changed().await.is_ok() {
+                health.send_modify(|health| health.has_undelivered_reports = *has_backlog.borrow());
+            }
+        });
+        Some(AbortOnDropHandle::new(task))
     }
 
     /// Flushes all exporters with a short timeout, or the reporter with `delivery_timeout`. Returns whether the reporter has delivered

@@ -1,7 +1,7 @@
 //! Drains a data node before it is removed.
 //!
 //! The cluster refuses every call from a removed node, so the node must report its last usage, metrics and logs before the
-//! removal is committed. A node that cannot do so is removed anyway, and the response carries a warning.
+//! removal is committed. A node that stops with undelivered ones stays a member. One that does not respond is removed with a warning.
 
 use std::time::{Duration, Instant};
 
@@ -9,7 +9,7 @@ use sluice_plan::error::{AdminError, Reason};
 use sluice_proto::{
     admin::{MembersReply, RemoveNodeRequest},
     model::Diagnostic,
-    raft::Node,
+    raft::{Node, presence::State},
 };
 use tokio::time::{sleep, timeout_at};
 use tracing::{info, warn};
@@ -67,6 +67,7 @@ pub(super) async fn drain_and_remove<R: Replica>(
         let call = call.clone();
         async move {
             let outcome = drain(&admin, &call, &node.id, timeout).await?;
+            reject_undelivered_reports(&admin, &node.id)?;
             let mut reply = commit_removal(&admin, &next_step(&call), &node).await?;
             if let Some(warning) = outcome.warning(&node.id, timeout) {
                 warn!(node_id = %node.id, ?outcome, "data node was removed before it finished its requests in flight");
@@ -77,6 +78,26 @@ pub(super) async fn drain_and_remove<R: Replica>(
     });
     let finished = timeout_at(leave_by(call.deadline).into(), removal).await;
     finished.unwrap_or_else(|_| Err(AdminError::new(Reason::OutcomeUnknown, unfinished)))
+}
+
+/// Fails if a data node has stopped with metrics or logs that only its next start can deliver.
+fn reject_undelivered_reports<R: Replica>(admin: &Admin<R>, node_id: &str) -> Result<(), AdminError> {
+    let Some(node) = admin.replica.view().node(node_id) else { return Ok(()) };
+    let recorded = node.presence.unwrap_or_default();
+    // The record follows a report by up to a second.
+    let stopped = admin.sessions.nodes().into_iter().find(|line| line.id == node_id && line.state == "stopped");
+    let has_backlog = match stopped.and_then(|line| line.health) {
+        Some(health) => health.has_undelivered_reports,
+        None => recorded.state() == State::Stopped && recorded.has_undelivered_reports,
+    };
+    if !has_backlog {
+        return Ok(());
+    }
+    let message = format!(
+        "data node {node_id} was not removed, because it has stopped with undelivered metrics or logs; start it and \
+         repeat the command, or pass --force to discard them"
+    );
+    Err(AdminError::new(Reason::Members, message))
 }
 
 /// Returns a warning if the last report of a data node had asynchronous events, which exist only on its disk.
@@ -166,11 +187,13 @@ impl NodeState {
         let line = sessions.nodes().into_iter().find(|line| line.id == node_id);
         // Without a date, the presence is not a record, and the node may only be reconnecting.
         let is_missing = line.as_ref().is_some_and(|line| line.presence == "missing" && line.presence_since_ms > 0);
+        let health = line.as_ref().and_then(|line| line.health.as_ref());
         match line.as_ref().map_or("gone", |line| line.state.as_str()) {
             "gone" if is_missing => Self::Disconnected,
             "gone" if sessions.here().is_some_and(|connected| !connected.contains(node_id)) => Self::Disconnected,
             "gone" => Self::Unknown,
             "draining" => Self::Draining,
+            "drained" if health.is_some_and(|health| health.has_undelivered_reports) => Self::Draining,
             "drained" => Self::Drained,
             "stopped" => Self::Stopped,
             _ => Self::Serving,

@@ -134,7 +134,8 @@ fn nodes_get_time_to_reconnect_after_an_election_or_a_pause() {
         let mut leader = Leader::warm();
         leader.run(3, &[]);
         interrupt(&mut leader);
-        assert_eq!(leader.run(11, &[]), 0);
+        leader.run(11, &[]);
+        assert_eq!(leader.record().state(), State::Serving);
         leader.run(1, &[]);
         assert_eq!(leader.record().state(), State::Missing);
     }
@@ -239,6 +240,7 @@ fn a_vanished_ephemeral_node_may_be_serving_unless_it_has_exited() {
         assert!(leader.removed.is_empty());
         leader.run(5, &[observer(kind)]);
         assert_eq!(leader.removed[0].may_be_serving, expected, "{was_silent} {kind:?}");
+        assert_eq!(leader.removed[0].has_lost_reports, expected, "{was_silent} {kind:?}");
     }
 }
 
@@ -264,5 +266,26 @@ fn a_node_that_vanishes_during_an_outage_has_lost_its_reports() {
         leader.run(seconds_connected, &[session(0, 1, 0), session(1, 1, 0)]);
         leader.run(60, &[observer(Kind::Exited)]);
         assert_eq!(leader.removed[0].has_lost_reports, expected, "{seconds_without_leader} {seconds_connected}");
+    }
+}
+
+#[test]
+fn the_next_leader_knows_that_a_node_vanished_during_an_outage() {
+    let mut leader = with_ephemeral_node();
+    leader.second += 60;
+    for seconds in [1, 60] {
+        leader.elect();
+        leader.run(seconds, &[observer(Kind::Exited)]);
+    }
+    assert!(leader.removed[0].has_lost_reports);
+}
+
+#[test]
+fn the_record_has_the_backlog_of_the_last_report() {
+    let mut leader = Leader::warm();
+    for (standing, has_undelivered_reports) in [(0, true), (0, false), (STOPPED, true)] {
+        let health = NodeHealth { has_undelivered_reports, ..NodeHealth::default() };
+        leader.run(6, &[Session { standing, health: Some(health), ..session(0, 1, 0) }]);
+        assert_eq!(leader.record().has_undelivered_reports, has_undelivered_reports);
     }
 }

@@ -106,6 +106,7 @@ impl PresenceTracker {
             // The record of a missing node can be newer than its last session.
             let report = if recorded.state() == State::Missing { live } else { last };
             let mut next = report.map_or(recorded, |session| with_report(recorded, session));
+            next.has_undelivered_reports &= members.level >= level::SIXTH;
             // A node that has only connected may be loading its first configuration.
             let has_left = last.is_some() && live.is_none_or(|session| session.is_silent);
             if seen_running.is_none() && report.is_some_and(|session| session.standing == STOPPED) {
@@ -120,7 +121,9 @@ impl PresenceTracker {
                     && recorded.ahead_number == next.ahead_number;
                 let has_new_revocation =
                     (recorded.applied_number + 1..=next.applied_number).contains(&members.revocation_number);
-                let has_news = has_new_revocation || next.pending_events != recorded.pending_events;
+                let has_news = has_new_revocation
+                    || next.pending_events != recorded.pending_events
+                    || next.has_undelivered_reports != recorded.has_undelivered_reports;
                 if is_recorded && !(is_refresh_due && has_news) {
                     continue;
                 }
@@ -132,9 +135,11 @@ impl PresenceTracker {
                 if absence >= MISSING_AFTER && self.now - self.started >= WARM_UP {
                     enter(&mut next, State::Missing, now_ms.saturating_sub(absence.as_secs() * 1_000));
                 }
+                // This is recorded at once, because the next leader cannot know of the outage.
+                let is_absent_since_outage =
+                    self.follows_outage && since == self.started && recorded.state() == State::Serving;
+                next.has_undelivered_reports |= is_absent_since_outage && members.level >= level::SIXTH;
                 if next.state() == State::Missing && members.level >= level::SIXTH {
-                    next.vanished_in_outage |=
-                        self.follows_outage && since == self.started && recorded.state() == State::Serving;
                     next.set_absence(classify_absence(next.absence(), last, merged.was_closed(&node.id), observed));
                     next.applied_number = seen_running.map_or(next.applied_number, |peer| peer.served_number);
                 }
@@ -193,9 +198,12 @@ fn classify_absence(
 
 /// Updates a record with the numbers that a session has reported. A new session has none yet.
 fn with_report(recorded: Presence, session: &Session) -> Presence {
+    let health = session.health.as_ref();
     Presence {
         applied_number: if session.generation.is_empty() { recorded.applied_number } else { session.applied_number },
-        pending_events: session.health.as_ref().map_or(recorded.pending_events, |health| health.pending_events),
+        pending_events: health.map_or(recorded.pending_events, |health| health.pending_events),
+        has_undelivered_reports: health
+            .map_or(recorded.has_undelivered_reports, |health| health.has_undelivered_reports),
         ..recorded
     }
 }
@@ -205,6 +213,5 @@ fn enter(presence: &mut Presence, state: State, since_ms: u64) {
         presence.set_state(state);
         presence.since_ms = since_ms;
         presence.set_absence(Absence::Unknown);
-        presence.vanished_in_outage = false;
     }
 }

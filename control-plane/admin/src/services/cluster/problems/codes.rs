@@ -64,8 +64,8 @@ problem_codes! {
             "In the last day, a data node was removed automatically without evidence that it had exited.",
             "make sure that its machine is shut down or out of the load balancer";
         REMOVED_NODE_LOST_DATA = "removed-node-lost-data":
-            "In the last day, a data node was removed automatically with asynchronous events, or before it had \
-             delivered its usage, metrics and logs.",
+            "In the last day, a data node was removed automatically with asynchronous events, or possibly before it \
+             had delivered its usage, metrics and logs.",
             "send the events again, and allow nodes more time to stop";
         JOIN_TOKEN_OUTDATED = "join-token-outdated":
             "A reusable join token lacks the cluster's new CA, so no node can join with it after the rotation.",

@@ -105,7 +105,7 @@ fn unattended_removal(removed: &RemovedNode) -> Vec<Diagnostic> {
         let message = format!("{event} with asynchronous events: {} at its last report", removed.lost_events);
         problems.push(codes::REMOVED_NODE_LOST_DATA.warning(&at, message));
     } else if removed.has_lost_reports {
-        let message = format!("{event}; it had not delivered its last usage, metrics and logs");
+        let message = format!("{event}; it may not have delivered its last usage, metrics and logs");
         problems.push(codes::REMOVED_NODE_LOST_DATA.warning(&at, message));
     }
     problems
