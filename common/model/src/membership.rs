@@ -56,7 +56,9 @@ pub fn unattended_removal(node: &Node, actor: &str) -> RemovedNode {
     // An ephemeral node that delivers everything leaves at once.
     let has_failed_to_leave = presence.state() == State::Stopped && node.ephemeral_timeout_ms > 0;
     RemovedNode {
+        is_automatic: true,
         may_be_serving,
+        peer_address: if may_be_serving { node.data_peer_address.clone() } else { String::new() },
         lost_events: presence.pending_events,
         has_lost_reports: may_be_serving || has_failed_to_leave || presence.has_undelivered_reports,
         ..removal(node, actor)

@@ -90,10 +90,9 @@ fn has_sixth_level_field(command: &Command) -> bool {
         Some(Kind::PutJoinToken(put)) => {
             put.token.as_ref().is_some_and(|token| token.is_reusable || token.uses > 0 || token.ca_version > 0)
         }
-        Some(Kind::RemoveNode(remove)) => remove
-            .node
-            .as_ref()
-            .is_some_and(|node| node.may_be_serving || node.lost_events > 0 || node.has_lost_reports),
+        Some(Kind::RemoveNode(remove)) => remove.node.as_ref().is_some_and(|node| {
+            node.is_automatic || node.may_be_serving || node.lost_events > 0 || node.has_lost_reports
+        }),
         Some(Kind::RecordPresence(record)) => record.nodes.values().any(is_new_presence),
         Some(Kind::RecordCalls(record)) => record.entries.iter().any(|entry| has_changes(entry.call.as_ref())),
         Some(Kind::Restore(restore)) => restore.after_number > 0,

@@ -5,7 +5,14 @@ import shutil
 import time
 
 import pytest
-from fleet_support import Fleet, readiness, stop, wait_for_contact, wait_for_readiness
+from fleet_support import (
+    Fleet,
+    log,
+    readiness,
+    stop,
+    wait_for_contact,
+    wait_for_readiness,
+)
 from harness import eventually
 from namespaces import distant_namespaces
 from rotation_support import node_id
@@ -66,6 +73,29 @@ def test_a_ready_node_serves_a_revocation_within_15_seconds(stack, tmp_path):
     with sites.far.entered():
         cut_off.wait_until_ready()
         assert sites.status(cut_off, "leaked") == 403
+
+
+def test_a_node_that_starts_during_an_outage_learns_of_a_revocation_from_its_peers(stack, tmp_path):
+    fleet = Fleet(stack, tmp_path)
+    status = fleet.protected_api("leaked")
+    current, returning = fleet.start_data_node(), fleet.start_data_node()
+    wait_for_contact(returning, current)
+    stop(returning)
+    fleet.wait_for_presence(node_id(returning), "stopped")
+    fleet.cli("key", "disable", "leaked")
+    # The half that the leader reports follows by a few heartbeats, and nothing shows it.
+    time.sleep(4)
+    fleet.control[0].kill()
+    stop(current)
+    current.start().wait_until_ready()
+    returning.start()
+
+    def has_restarted():
+        assert log(returning).count("data node started") == 2
+
+    eventually(has_restarted)
+    wait_for_readiness(returning, "lacks a revocation", timeout=BOUND)
+    assert (readiness(current), status(current, "leaked")) == ("ready", 403)
 
 
 @pytest.mark.slow

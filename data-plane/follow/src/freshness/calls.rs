@@ -195,7 +195,11 @@ impl<T: StatusTransport> StatusCalls<T> {
                 } else if link.failures >= FAILURES_MAX && *state == State::Serving {
                     self.freshness.knowledge().observations.record_failure(node_id, Kind::Unreachable, now);
                 }
-                if let Ok(Response::Peer(status)) = result {
+                // A removed node is called only to inform it, and could respond under any ID.
+                let is_removed = self.freshness.knowledge().removed_node_ids.contains(node_id);
+                if let Ok(Response::Peer(status)) = result
+                    && !is_removed
+                {
                     self.freshness.take_from_peer(status);
                 }
             }

@@ -61,6 +61,7 @@ struct Knowledge {
     rules: Rules,
     control_addresses: Vec<String>,
     contacts: Vec<Contact>,
+    removed_node_ids: Vec<String>,
     observations: Observations,
 }
 
@@ -81,10 +82,12 @@ impl Freshness {
         let saved = saved::read(&settings.data_dir);
         // A time in the future is unusable.
         let age = saved.current_ms.and_then(|ms| (UNIX_EPOCH + Duration::from_millis(ms)).elapsed().ok());
+        let current_at = age.and_then(|age| Instant::now().checked_sub(age));
         let knowledge = Knowledge {
-            rules: Rules::new(options.max_age, age.and_then(|age| Instant::now().checked_sub(age))),
+            rules: Rules::new(options.max_age, current_at, saved.half_revocation_number),
             control_addresses: saved.control_addresses,
             contacts: saved.peers,
+            removed_node_ids: saved.removed_node_ids,
             observations: Observations::default(),
         };
         let shared = Shared {
@@ -127,6 +130,7 @@ impl Freshness {
             is_draining,
             confirmation: knowledge.rules.recent_confirmation(Instant::now()),
             control_addresses: knowledge.control_addresses.clone(),
+            half_revocation_number: knowledge.rules.half_revocation(),
         }
     }
 
@@ -137,6 +141,10 @@ impl Freshness {
         }
         let is_connected = self.is_connected();
         let mut knowledge = self.knowledge();
+        // It still gets this node's status, from which it learns that it is outdated.
+        if knowledge.removed_node_ids.contains(&status.node_id) {
+            return;
+        }
         knowledge.observations.record_status(&status, Instant::now());
         let is_confirmed = knowledge.rules.take_from_peer(&status, Instant::now());
         let has_addresses = is_confirmed && status.is_connected && !status.control_addresses.is_empty();
@@ -160,6 +168,7 @@ impl Freshness {
         knowledge.rules.take_from_control(beat.confirmation.unwrap_or(implied), Instant::now());
         if let Some(contacts) = &beat.contacts {
             knowledge.contacts.clone_from(&contacts.nodes);
+            knowledge.removed_node_ids.clone_from(&contacts.removed_node_ids);
         }
     }
 
@@ -189,6 +198,8 @@ impl Freshness {
             control_addresses: knowledge.control_addresses.clone(),
             peers: knowledge.contacts.clone(),
             current_ms: self.shared.max_age.and_then(current_ms),
+            half_revocation_number: knowledge.rules.half_revocation(),
+            removed_node_ids: knowledge.removed_node_ids.clone(),
         }
     }
 

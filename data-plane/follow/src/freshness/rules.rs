@@ -78,6 +78,8 @@ pub(super) struct Rules {
     served: u64,
     /// The most recent confirmation from a control node, and when a quorum had confirmed the leader.
     own_confirmation: Option<(Confirmation, Instant)>,
+    /// The latest revocation that half of all data nodes have served. Peers learn it even while no control node runs.
+    half_revocation: u64,
     /// When the served revision was last known to be the latest.
     current_at: Option<Instant>,
     /// Whether the node may be receiving traffic. Until then, a missing revision has no grace, so the node does not enter service.
@@ -90,8 +92,8 @@ pub(super) struct Rules {
 }
 
 impl Rules {
-    pub(super) fn new(max_age: Option<Duration>, current_at: Option<Instant>) -> Self {
-        Self { max_age, current_at, ..Self::default() }
+    pub(super) fn new(max_age: Option<Duration>, current_at: Option<Instant>, half_revocation: u64) -> Self {
+        Self { max_age, current_at, half_revocation, ..Self::default() }
     }
 
     /// Sets the revision that the node serves. Call it before any other method.
@@ -108,6 +110,10 @@ impl Rules {
         self.served
     }
 
+    pub(super) fn half_revocation(&self) -> u64 {
+        self.half_revocation
+    }
+
     pub(super) fn current_at(&self) -> Option<Instant> {
         self.current_at
     }
@@ -119,13 +125,21 @@ impl Rules {
         self.take_recent(&confirmation, time, now);
         if self.own_confirmation.is_none_or(|(_, known)| known <= time) {
             self.own_confirmation = Some((confirmation, time));
+            // The half falls when nodes disconnect, as they do at the start of an outage. Only a rollback lowers the revocation.
+            self.half_revocation =
+                self.half_revocation.max(confirmation.half_number).min(confirmation.revocation_number);
         }
     }
 
     /// Takes another data node's status. Returns whether a control node has just confirmed that node.
     pub(super) fn take_from_peer(&mut self, status: &NodeStatus, now: Instant) -> bool {
-        // Without this, an outdated node would return to service when the control nodes fail, although others are current.
+        // A peer can add nothing to a control node's word, and may have been removed.
+        if self.recent_confirmation(now).is_some() {
+            return status.confirmation.is_some_and(|confirmation| recent_time(&confirmation, now).is_some());
+        }
+        // Without this, an outdated node would be in service while the control nodes are down, although others are current.
         if !status.is_draining {
+            self.require_revocation(status.half_revocation_number.min(status.served_number), now);
             self.revocations.renew(status.served_number, now);
             self.revisions.renew(status.served_number, now);
         }

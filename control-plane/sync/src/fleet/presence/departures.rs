@@ -39,7 +39,8 @@ impl DepartureTracker {
         for node in nodes.iter().filter(|node| node.ephemeral_timeout_ms > 0) {
             let live = live.get(node.id.as_str()).copied();
             if live.is_some_and(is_leaving) {
-                due.push(Departure { record: removal(node, ACTOR), cause: "it has stopped".to_owned() });
+                let record = RemovedNode { is_automatic: true, ..removal(node, ACTOR) };
+                due.push(Departure { record, cause: "it has stopped".to_owned() });
                 continue;
             }
             let is_absent = live.is_none() && node.presence.unwrap_or_default().state() != State::Serving;

@@ -39,7 +39,10 @@ where
 
     fn changed_contacts(&mut self) -> Option<Contacts> {
         let inner = &self.shared.fleet.inner;
-        let ring = self.shared.ring.get(inner.timing.heartbeat_interval, || Ring::new(inner.source.view().nodes()));
+        let ring = self.shared.ring.get(inner.timing.heartbeat_interval, || {
+            let view = inner.source.view();
+            Ring::new(view.nodes(), view.removed_nodes())
+        });
         let contacts = Some(ring.contacts_of(&self.caller.node_id));
         if contacts == self.contacts {
             return None;

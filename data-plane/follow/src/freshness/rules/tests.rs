@@ -10,7 +10,7 @@ struct Node {
 impl Node {
     /// Returns a node that starts with revision 5 at second 0.
     fn started(max_age: Option<u64>) -> Self {
-        let mut rules = Rules::new(max_age.map(Duration::from_secs), None);
+        let mut rules = Rules::new(max_age.map(Duration::from_secs), None, 0);
         rules.set_served(5);
         Self { rules, start: Instant::now() }
     }
@@ -104,4 +104,24 @@ fn the_age_counts_from_when_the_served_revision_was_the_latest() {
     assert_eq!([node.disconnected(30), node.disconnected(31)], [None, Some(Outdated::Age)]);
     node.rules.set_served(6);
     assert_eq!([node.disconnected(35), node.disconnected(36)], [None, Some(Outdated::Age)]);
+}
+
+#[test]
+fn a_node_that_starts_during_an_outage_learns_the_revocation_that_half_of_the_nodes_served() {
+    let mut peer = Node::started(None);
+    for (second, half_number, expected) in [(0, 5, 5), (1, 9, 8), (2, 0, 8)] {
+        peer.hears_control(second, confirmation(9, 8, half_number));
+        assert_eq!(peer.rules.half_revocation(), expected);
+    }
+    let status = NodeStatus { served_number: 9, half_revocation_number: 8, ..NodeStatus::default() };
+    let mut node = Node::started(None);
+    node.rules.take_from_peer(&status, node.at(0));
+    assert_eq!([node.disconnected(0), node.disconnected(11)], [Some(Outdated::Revocation), None]);
+}
+
+#[test]
+fn a_node_that_a_control_node_confirms_is_bound_by_no_peer() {
+    let mut node = Node::current(None);
+    node.hears_peer(1, 99, Some(confirmation(99, 99, 99)));
+    assert_eq!(node.disconnected(9), None);
 }
