@@ -8,7 +8,9 @@ use std::{
 
 use prost::Message as _;
 use sluice_identity::{NodeRole, TeamMembership};
+use sluice_model::limits::TELEMETRY_COPIES;
 use sluice_model::owner::Owner;
+use sluice_proto::raft::RemovedNode;
 use sluice_proto::telemetry::{Asker, TeamFilter};
 use sluice_proto::{model::WebAcl, raft::Table};
 use sluice_raft::Raft;
@@ -93,10 +95,24 @@ impl ClusterQuerier {
 
     /// Returns the control nodes that were removed after `from_ms`, unless their records are known to have other copies.
     pub(crate) fn removed_since(&self, from_ms: u64, coverage: Coverage) -> Vec<String> {
+        self.removed_without_copy(from_ms, coverage).into_iter().map(|node| node.id).collect()
+    }
+
+    /// Adds the removals from before the ledger's time, if they may have taken all copies of a record. Releases up to 0.5.0 copy nothing.
+    pub(crate) fn with_early_removals(&self, from_ms: u64, mut coverage: Coverage) -> Coverage {
+        let removed = self.removed_without_copy(from_ms, coverage);
+        let copies = TELEMETRY_COPIES.min(self.raft.members().len());
+        if coverage.incomplete_before_ms.is_none() && removed.len() >= copies {
+            coverage.incomplete_before_ms = removed.iter().map(|node| node.removed_ms).max();
+        }
+        coverage
+    }
+
+    fn removed_without_copy(&self, from_ms: u64, coverage: Coverage) -> Vec<RemovedNode> {
         let mut removed = self.raft.view().removed_nodes();
         removed.retain(|node| node.role == NodeRole::Control.as_str() && node.removed_ms > from_ms);
         removed.retain(|node| coverage.removals_safe_from_ms.is_none_or(|safe_ms| node.removed_ms < safe_ms));
-        removed.into_iter().map(|node| node.id).collect()
+        removed
     }
 
     /// Returns how many of these nodes were removed.

@@ -72,7 +72,9 @@ impl ClusterQuerier {
         let mut result = query::run(self.all().await, &validated.spec, now_ms).await?;
         // A killed node reveals its lost frames when it restarts, which a removed one never does.
         result.missing_frames += self.count_removed(&result.unfinished);
-        let removed_nodes = self.removed_since(validated.spec.times.from.saturating_mul(1_000), result.coverage);
+        let from_ms = validated.spec.times.from.saturating_mul(1_000);
+        result.coverage = self.with_early_removals(from_ms, result.coverage);
+        let removed_nodes = self.removed_since(from_ms, result.coverage);
         Ok(GetMetricsReply { removed_nodes, ..validated.reply(result) })
     }
 }

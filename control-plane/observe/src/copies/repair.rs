@@ -29,6 +29,7 @@ const FAILURES_MAX: u32 = 3;
 const RETRY_INTERVAL: Duration = Duration::from_secs(60);
 /// How long a finished handover is remembered, so that the node's removal can be committed before it gets reports again.
 const HANDOVER_RETENTION: Duration = Duration::from_secs(30);
+const NO_RESPONSE: &str = "its store does not respond";
 
 /// The control nodes, as one of them sees them. It is a trait so that a simulation can replace Raft.
 pub trait Members: Send + Sync {
@@ -113,12 +114,17 @@ impl CopyRepair {
 
     async fn poll(&self, members: &impl Members, stores: Vec<StoreClient>, progress: &mut Progress) {
         let waiting = self.waiting();
-        let Some(survey) = Survey::take(stores, members.cluster_id(), &self.leaving()).await else {
-            return self.finish(&waiting, &Handover::Impossible("a control node runs an older release".to_owned()));
+        let survey = match Survey::take(stores, members.cluster_id(), &self.leaving()).await {
+            Ok(survey) => survey,
+            Err(older) => {
+                self.finish(&(&waiting & &older.absent), &Handover::Impossible(NO_RESPONSE.to_owned()));
+                let reason = "a control node runs an older release, so upgrade each one in place first".to_owned();
+                return self.finish(&(&waiting - &older.absent), &Handover::Failed(reason));
+            }
         };
         let is_present = |node_id: &String| survey.presence.present.iter().any(|store| store.node_id == *node_id);
         let (waiting, absent): (BTreeSet<_>, BTreeSet<_>) = waiting.into_iter().partition(is_present);
-        self.finish(&absent, &Handover::Impossible("its store does not respond".to_owned()));
+        self.finish(&absent, &Handover::Impossible(NO_RESPONSE.to_owned()));
         if waiting.is_empty() && progress.failures >= FAILURES_MAX && progress.failed_at.elapsed() < RETRY_INTERVAL {
             return;
         }
@@ -189,7 +195,7 @@ impl CopyRepair {
             let Some(stores) = members.stores_if_leader().await else { return false };
             // This also renews the lease of a leaving node.
             let now = Survey::take(stores, members.cluster_id(), &self.leaving()).await;
-            now.is_some_and(|now| survey.still_holds(&now))
+            now.is_ok_and(|now| survey.still_holds(&now))
         };
         let invalidated = async {
             sleep(POLL_INTERVAL).await;

@@ -19,6 +19,12 @@ pub(super) struct PresentStore {
     leaving_period: u64,
 }
 
+/// No survey is possible, because a control node runs a release that cannot copy records.
+pub(super) struct OlderReleaseError {
+    /// The nodes whose stores do not respond.
+    pub(super) absent: BTreeSet<String>,
+}
+
 /// The status of all stores at one time.
 pub(super) struct Survey {
     pub(super) stores: Vec<PresentStore>,
@@ -26,8 +32,12 @@ pub(super) struct Survey {
 }
 
 impl Survey {
-    /// Asks all stores, and makes those of the `leaving` nodes reject reports. Returns `None` if a node runs an older release.
-    pub(super) async fn take(clients: Vec<StoreClient>, cluster_id: &str, leaving: &BTreeSet<String>) -> Option<Self> {
+    /// Asks all stores, and makes those of the `leaving` nodes reject reports.
+    pub(super) async fn take(
+        clients: Vec<StoreClient>,
+        cluster_id: &str,
+        leaving: &BTreeSet<String>,
+    ) -> Result<Self, OlderReleaseError> {
         let calls = clients.iter().map(|client| {
             let is_leaving = leaving.contains(&client.node_id);
             client
@@ -36,12 +46,20 @@ impl Survey {
         });
         let responses = join_all(calls).await;
         let mut survey = Self { stores: Vec::new(), presence: Presence::default() };
+        let mut has_older_release = false;
+        let mut absent = BTreeSet::new();
         for (client, response) in clients.into_iter().zip(responses) {
             survey.presence.members.insert(client.node_id.clone());
             let reply = match response {
                 Ok(reply) => reply.into_inner(),
-                Err(status) if status.code() == Code::Unimplemented => return None,
-                Err(_) => continue,
+                Err(status) if status.code() == Code::Unimplemented => {
+                    has_older_release = true;
+                    continue;
+                }
+                Err(_) => {
+                    absent.insert(client.node_id);
+                    continue;
+                }
             };
             let status = reply.status.unwrap_or_default();
             // A member's address can belong to its successor, and a removed node stays a member for a moment.
@@ -62,7 +80,7 @@ impl Survey {
                 leaving_period: if is_leaving { reply.leaving_period } else { 0 },
             });
         }
-        Some(survey)
+        if has_older_release { Err(OlderReleaseError { absent }) } else { Ok(survey) }
     }
 
     pub(super) fn ledger(&self) -> Option<&Ledger> {

@@ -56,7 +56,7 @@ impl ClusterQuerier {
             events: lines.into_iter().map(to_event).collect(),
             next_ms: end_ms.map(|end_ms| end_ms + u64::from(request.newest_first)),
             unreachable,
-            incomplete_before_ms: coverage.incomplete_before_ms,
+            incomplete_before_ms: self.with_early_removals(request.from_ms, coverage).incomplete_before_ms,
             ..GetLogEventsReply::default()
         })
     }

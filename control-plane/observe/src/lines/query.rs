@@ -35,7 +35,8 @@ impl Logs for ClusterQuerier {
         let team_filter = self.team_filter(&request, Table::RestApi);
         let parsed = parse(request.into_inner(), &self.this().inner.settings.cluster_id)?;
         let log_query = LogQuery::new(GetLinesRequest { team_filter, ..parsed }, self.this().inner.now_ms());
-        let (page, unreachable) = read_page(&self.all().await, &log_query).await?;
+        let (mut page, unreachable) = read_page(&self.all().await, &log_query).await?;
+        page.coverage = self.with_early_removals(log_query.start_ms, page.coverage);
         let removed_nodes = self.removed_since(log_query.start_ms, page.coverage);
         Ok(Response::new(QueryLogsReply { removed_nodes, ..to_reply(page, unreachable) }))
     }
