@@ -116,6 +116,11 @@ pub trait Values: std::fmt::Debug {
         None
     }
 
+    /// Returns whether an authorizer of the request's API sets headers for the backend. A client could send those as trailers.
+    fn has_authorizer_headers(&self) -> bool {
+        false
+    }
+
     /// Returns the checks of the request's API that are stricter than AWS's.
     fn strictness(&self) -> Strictness {
         Strictness::default()

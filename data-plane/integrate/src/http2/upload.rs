@@ -39,8 +39,8 @@ struct UploadState {
     attempt: Cell<u32>,
     /// Whether there is a body and the current attempt has not started to read it.
     is_unread: Cell<bool>,
-    /// The names of the headers that the integration sets. Client trailers with these names are dropped.
-    mapped: Vec<HeaderName>,
+    /// The names of the headers that the integration sets. Client trailers with these names are dropped, and all if this is `None`.
+    mapped: Option<Vec<HeaderName>>,
     /// How long the upload may continue after a complete response.
     remainder_timeout: Duration,
     client_fault: RefCell<Option<Fault>>,
@@ -52,15 +52,21 @@ struct UploadState {
 }
 
 impl Duplex {
-    pub(crate) fn new(mut body: RequestBody, proxy: &HttpProxy, remainder_timeout: Duration) -> Self {
+    pub(crate) fn new(
+        mut body: RequestBody,
+        proxy: &HttpProxy,
+        values: &dyn crate::Values,
+        remainder_timeout: Duration,
+    ) -> Self {
         // A stream can carry any number of messages. Flow control limits its memory.
         body.lift_size_limit();
+        let mapped = proxy.headers.iter().map(|mapping| mapping.name.clone()).collect();
         let shared = UploadState {
             length: body.exact_len(),
             body: RefCell::new(ReplayBody::new(body)),
             attempt: Cell::new(0),
             is_unread: Cell::new(false),
-            mapped: proxy.headers.iter().map(|mapping| mapping.name.clone()).collect(),
+            mapped: if values.has_authorizer_headers() { None } else { Some(mapped) },
             remainder_timeout,
             client_fault: RefCell::default(),
             last_active: Cell::new(Instant::now()),
@@ -180,7 +186,7 @@ impl UploadBody {
         let frame = ready!(frame);
         shared.last_active.set(Instant::now());
         Poll::Ready(frame.map(|frame| match frame.map(Frame::into_trailers) {
-            Ok(Ok(trailers)) => Ok(Frame::trailers(request_trailers(&trailers, &shared.mapped))),
+            Ok(Ok(trailers)) => Ok(Frame::trailers(request_trailers(&trailers, shared.mapped.as_deref()))),
             Ok(Err(data)) => Ok(data),
             Err(fault) => {
                 shared.client_fault.replace(Some(fault));
@@ -211,9 +217,14 @@ impl http_body::Body for UploadBody {
 }
 
 /// Returns the client trailers to forward, omitting any field that the gateway would drop, check or set if it were a header.
-fn request_trailers(trailers: &HeaderMap, mapped: &[HeaderName]) -> HeaderMap {
+fn request_trailers(trailers: &HeaderMap, mapped: Option<&[HeaderName]>) -> HeaderMap {
+    let Some(mapped) = mapped else { return HeaderMap::new() };
+    // Many backends do not distinguish `_` from `-`.
+    let hyphenated = |name: &HeaderName| name.as_str().replace('_', "-");
     let is_passed = |name: &HeaderName| {
-        fields::of_request(name.as_str()) == RequestField::Passed && name != "forwarded" && !mapped.contains(name)
+        let name = hyphenated(name);
+        let is_mapped = mapped.iter().any(|other| hyphenated(other) == name);
+        fields::of_request(&name) == RequestField::Passed && name != "forwarded" && !is_mapped
     };
     trailers.iter().filter(|(name, _)| is_passed(name)).map(|(name, value)| (name.clone(), value.clone())).collect()
 }
@@ -226,9 +237,11 @@ mod tests {
 
     #[test]
     fn trailers_cannot_replace_headers_of_the_gateway() {
-        let names = ["checksum", "x-forwarded-for", "forwarded", "authorization", "host", "x-user"];
+        let names = ["checksum", "x-forwarded-for", "forwarded", "authorization", "host", "x-user", "x_user"];
         let trailers = names.map(|name| (HeaderName::from_static(name), HeaderValue::from(1)));
-        let passed = request_trailers(&HeaderMap::from_iter(trailers), &[HeaderName::from_static("x-user")]);
+        let trailers = HeaderMap::from_iter(trailers);
+        assert!(request_trailers(&trailers, None).is_empty());
+        let passed = request_trailers(&trailers, Some(&[HeaderName::from_static("x-user")]));
         assert_eq!(passed.keys().collect::<Vec<_>>(), ["checksum"]);
     }
 }

@@ -84,7 +84,7 @@ impl Core {
         let count = |fault: &Fault| self.counters.failed(fault.kind);
         let head = request_head(proxy, &call).inspect_err(count)?;
         let deadline = Instant::from_std(call.began) + proxy.timeout;
-        let duplex = Duplex::new(call.body, proxy, self.settings.remainder_within);
+        let duplex = Duplex::new(call.body, proxy, call.values, self.settings.remainder_within);
         let request = Attempts { proxy, values: call.values, head, duplex, deadline, head_timeout, idle_timeout };
         self.send_to_any_target(&request).await.inspect_err(count)
     }

@@ -64,6 +64,8 @@ pub(crate) struct Exchange {
     variant: Variant,
     /// The checks of the deployment that serves the request.
     pub(crate) strictness: Strictness,
+    /// Whether a URL authorizer of that deployment sets headers for the backend.
+    pub(crate) has_authorizer_headers: bool,
     /// The profile of the request's route, or of its API until it has been routed.
     pub(crate) profile: Profile,
     /// The type of the API: REST, HTTP or WebSocket. Defaults to REST until the request is matched to an API.
@@ -188,6 +190,7 @@ impl Exchange {
             stage_state: None,
             variant: Variant::Main,
             strictness: Strictness::default(),
+            has_authorizer_headers: false,
             profile: Profile::REST,
             protocol: Protocol::Rest,
             method: None,

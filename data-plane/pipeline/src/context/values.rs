@@ -427,6 +427,10 @@ impl sluice_integrate::Values for RequestValues<'_> {
         }
     }
 
+    fn has_authorizer_headers(&self) -> bool {
+        self.in_flight.is_some_and(|exchange| exchange.has_authorizer_headers)
+    }
+
     fn strictness(&self) -> Strictness {
         self.in_flight.map(|exchange| exchange.strictness).unwrap_or_default()
     }

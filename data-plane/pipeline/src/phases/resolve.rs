@@ -89,6 +89,7 @@ impl Resolve {
         }
         exchange.set_variant(Variant::of(stage, variant));
         exchange.strictness = variant.api.strictness;
+        exchange.has_authorizer_headers = variant.api.authorizer_headers().next().is_some();
         exchange.profile = stage.profile;
         if let Some(headers) = variant.api.default_headers.as_ref().and_then(|headers| headers.response.as_ref()) {
             exchange.set_default_headers(headers);

@@ -35,7 +35,7 @@ pub(super) fn replace<'v>(
     storage: &'v OnceCell<Box<request::Parts>>,
 ) {
     let granted = exchange.authorized().and_then(|result| result.decision.backend_headers());
-    if granted.is_none() && others.is_empty() && routed.variant.api.authorizer_headers().next().is_none() {
+    if granted.is_none() && others.is_empty() && !exchange.has_authorizer_headers {
         return;
     }
     let forged = forged_headers(routed, others, exchange);
