@@ -341,6 +341,7 @@ impl Host {
         self.health.send_modify(|health| {
             health.function_code_error = first;
             health.delivery_errors = self.deliveries.errors(Instant::now());
+            health.delivery_errors.extend(self.queue.errors());
             health.provisioning = self.provisioning(Instant::now());
             health.function_runtime_error = missing.unwrap_or_default();
         });

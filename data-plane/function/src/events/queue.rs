@@ -79,11 +79,14 @@ struct FunctionKey {
 struct FunctionQueue {
     ready: VecDeque<QueuedEvent>,
     running: usize,
+    /// Whether the function has another owner now. Its events wait, in case it moves back.
+    has_moved: bool,
 }
 
 impl FunctionQueue {
     fn discard_orphaned(&mut self, now: Instant) {
-        while self.ready.front().is_some_and(|next| next.age(now) >= CONFIGURATION_DELAY_MAX)
+        let age_max = if self.has_moved { AGE_MAX } else { CONFIGURATION_DELAY_MAX };
+        while self.ready.front().is_some_and(|next| next.age(now) >= age_max)
             && let Some(next) = self.ready.pop_front()
         {
             next.accepted.discard_orphaned();
@@ -235,9 +238,9 @@ impl EventQueue {
     ) -> Vec<(Arc<LocalFunction>, QueuedEvent)> {
         let mut started = Vec::new();
         for (FunctionKey { owner, name, incarnation }, queue) in &mut self.functions {
-            let same = current(name, LATEST)
-                .filter(|(present, latest)| present == owner && latest.document.incarnation == *incarnation);
-            let Some((_, latest)) = same else {
+            let same = current(name, LATEST).filter(|(_, latest)| latest.document.incarnation == *incarnation);
+            queue.has_moved = same.as_ref().is_some_and(|(present, _)| present != owner);
+            let Some((_, latest)) = same.filter(|(present, _)| present == owner) else {
                 queue.discard_orphaned(now);
                 continue;
             };
@@ -268,6 +271,22 @@ impl EventQueue {
         }
         self.functions.retain(|_, queue| queue.running > 0 || !queue.ready.is_empty());
         started
+    }
+
+    /// Describes the events that wait because their function has moved. Control nodes read the function's name from the start of each text.
+    pub(crate) fn errors(&self) -> Vec<String> {
+        let waiting = self.functions.iter().filter(|(_, queue)| queue.has_moved && !queue.ready.is_empty());
+        let describe = |(key, queue): (&FunctionKey, &FunctionQueue)| {
+            format!(
+                "function {}: asynchronous events for its former owner wait: {}; to run them, move it back with --force \
+                 within six hours",
+                key.name,
+                queue.ready.len()
+            )
+        };
+        let mut errors: Vec<String> = waiting.map(describe).collect();
+        errors.sort();
+        errors
     }
 
     /// Takes back an event that [`EventQueue::start`] returned, and whose request was checked instead of running it.

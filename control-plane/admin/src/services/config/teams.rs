@@ -49,12 +49,12 @@ pub(super) const BATCH_ROWS: usize = 2_000;
 /// The number of changed objects that a response lists.
 const LISTED_OBJECTS_MAX: usize = 1_000;
 
-/// An asynchronous event runs only for the owner that accepted it, so a move would discard it.
+/// An asynchronous event runs only for the owner that accepted it, so it would expire after a move.
 fn reject_pending_events(transfer: &Transfer, nodes: &[NodeLine]) -> Result<(), AdminError> {
     for ObjectId { id: name, .. } in transfer.objects.keys().filter(|object| object.table == Table::Function) {
         if let Some(node) = node_with_events(nodes, name) {
             return Err(AdminError::conflict(format!(
-                "data node {node} may have pending events or dead letters of function {name}, which the move would discard; let \
+                "data node {node} may have pending events or dead letters of function {name}, which cannot run after the move; let \
                  them finish, or pass --force"
             )));
         }

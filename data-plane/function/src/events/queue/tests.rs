@@ -195,11 +195,23 @@ fn an_event_is_dropped_once_its_owner_has_lost_the_function() {
     for owner in [None, Some(team("bank")), Some(OwnerId::for_new_team("shop", "2")), Some(OwnerId::platform())] {
         let mut fixture = Fixture::new();
         fixture.push("mail", 2).unwrap();
+        let end = if owner.is_none() { 60 } else { AGE_MAX.as_secs() };
         fixture.owner = owner;
-        assert_eq!([0, 60].map(|second| fixture.run(second, &RETURNED)), [0, 0]);
+        assert_eq!([0, end].map(|second| fixture.run(second, &RETURNED)), [0, 0]);
         assert_eq!(fixture.counts(), [1, 0, 0, 0, 1]);
         assert!(fixture.logs.of("mail").is_empty());
     }
+}
+
+#[test]
+fn the_event_of_a_moved_function_is_reported_and_runs_if_it_moves_back() {
+    let mut fixture = Fixture::new();
+    fixture.push("mail", 2).unwrap();
+    let owner = fixture.owner.replace(team("bank"));
+    assert_eq!(fixture.run(3_600, &RETURNED), 0);
+    assert!(fixture.queue.errors().concat().starts_with("function mail: "));
+    fixture.owner = owner;
+    assert_eq!((fixture.run(3_601, &RETURNED), fixture.queue.errors().len()), (1, 0));
 }
 
 #[test]

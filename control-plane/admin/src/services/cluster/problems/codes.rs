@@ -150,8 +150,8 @@ problem_codes! {
             "A queue's visibility timeout is below its function's timeout.",
             "raise the queue's visibility timeout; AWS recommends six times the function's timeout";
         FUNCTION_DELIVERY_FAILING = "function-delivery-failing":
-            "A data node cannot send to a dead-letter queue or destination, or has abandoned a message. Up to eight \
-             functions are listed for each node.",
+            "A data node cannot send to a dead-letter queue or destination, has abandoned a message, or has events of a \
+             function that has moved to another team. Up to eight functions are listed for each node.",
             "correct the queue, the topic or the function's credential, or change the target; the node retries for a \
              day unless it has abandoned the event";
         CONFINEMENT_INCOMPLETE = "confinement-incomplete":

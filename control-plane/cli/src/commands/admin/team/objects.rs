@@ -44,8 +44,8 @@ pub(crate) struct Assignment {
     /// Also move the objects of the same owner that use, or are used by, these objects
     #[arg(long)]
     with_related: bool,
-    /// Move the objects even if that ends their uses of other objects, or the reverse; detaches them from plans and domains, and discards
-    /// the pending events of functions
+    /// Move the objects even if that ends their uses of other objects, or the reverse; detaches them from plans and domains, and leaves
+    /// the pending events of functions unable to run
     #[arg(long)]
     force: bool,
     /// List the objects that would move, and change nothing
