@@ -225,13 +225,14 @@ async fn copy_function(
     recursion::copy(migration, function.arn, &mut desired, existing.as_ref(), item).await;
     let had_policy = existing.as_ref().is_some_and(has_policy);
     let mut local = existing.clone().map(comparable);
-    // The credential that signs calls to an endpoint must not pass to the code that replaces the endpoint.
+    // The code would otherwise inherit the endpoint that it replaces, and the credential that signs calls to that endpoint.
     if let Some(local) = &mut local
         && subject.rules.overwrite
         && !local.endpoint.is_empty()
-        && local.credential.take().is_some()
     {
-        item.warn(SETTING_REMOVED, "Sluice's setting credential is removed together with endpoint", "");
+        local.endpoint.clear();
+        let credential = if local.credential.take().is_some() { ", together with credential" } else { "" };
+        item.warn(SETTING_REMOVED, format!("Sluice's setting endpoint is removed{credential}"), "");
     }
     let Some(mut update) = migration.reconcile(&subject, comparable(desired), local.as_ref(), item)? else {
         return Ok(Effect::Skipped);

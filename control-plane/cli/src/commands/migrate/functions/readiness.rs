@@ -139,11 +139,17 @@ pub(super) async fn verify_replacement(
     if let Some(new) = found.iter().find(|found| known.iter().all(|old| old.code != found.code)) {
         return Err(retained(&describe(new)));
     }
+    // A data node starts a replacement only in place of a function that it runs itself.
+    if existing.code.is_none() {
+        let message = format!("function {name} was not started first, because it replaces an endpoint");
+        item.warn(codes::FUNCTION_NOT_INITIALIZED, message, format!("test it with `sluice function invoke {name}`"));
+        return Ok(());
+    }
     for qualifier in qualifiers {
         let current = InitializeFunctionRequest { function_name: name.clone(), qualifier, replacement: None };
         let replacement = InitializeFunctionRequest { replacement: Some(desired.clone()), ..current.clone() };
         let Some(failure) = start_failure(migration, replacement, item).await? else { continue };
-        if existing.code.is_none() || start_failure(migration, current, item).await?.is_none() {
+        if start_failure(migration, current, item).await?.is_none() {
             return Err(retained(&failure));
         }
         let message = format!("the function does not start, and neither did its earlier copy: {failure}");
