@@ -102,3 +102,12 @@ def test_a_route_with_fewer_literals_guards_the_paths_that_it_would_win(cluster,
     guarded = {"apiKeyRequired": True, **proxy(f"{echo}/admin/{{proxy}}")}
     api = rest_api(cluster, {"GET /{org}/files/list": proxy(f"{echo}/{{org}}/files/list"), "GET /admin/{proxy+}": guarded})
     assert [api.call(f"/{org}/files/list").status for org in ("ACME", "admin", "ADMIN", "admin;x")] == [200, 403, 403, 403]
+
+
+def test_a_method_that_the_backend_would_take_for_another_passes_that_methods_guards(cluster, echo):
+    guarded = {"POST /pets.Pets/Delete": {"apiKeyRequired": True, **proxy(f"{echo}/pets.Pets/Delete", "POST")}}
+    api = rest_api(cluster, catch_all(echo) | guarded)
+    assert api.call("/pets.Pets/Delete", method="PUT").status == 200
+    assert api.call("/pets.Pets/Delete", method="PUT", headers={"Content-Type": "application/grpc+proto"}).status == 403
+    api = rest_api(cluster, {"ANY /{proxy+}": proxy(f"{echo}/{{proxy}}", "POST")} | guarded)
+    assert [api.call(path, method="PUT").status for path in ("/pets.Pets/List", "/pets.Pets/Delete")] == [200, 403]

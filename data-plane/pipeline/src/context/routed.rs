@@ -2,8 +2,10 @@
 
 use std::sync::Arc;
 
-use http::Method;
-use sluice_compile::{Captures, CompiledAuthorizer, CompiledPlan, CompiledStage, CompiledVariant, KeyEntry};
+use http::{Method, header};
+use sluice_compile::{
+    Captures, CompiledAuthorizer, CompiledIntegration, CompiledPlan, CompiledStage, CompiledVariant, KeyEntry, Verb,
+};
 use sluice_model::protocol::DEFAULT;
 use sluice_model::strictness::Check;
 
@@ -52,11 +54,32 @@ impl Routed<'_> {
         !self.route.method.resource.variables.is_empty() || &*self.route.method.resource.path == DEFAULT
     }
 
-    /// Returns whether the request must also pass the guards of `GET`, because most backends run that handler for `HEAD`.
-    pub(crate) fn counts_as_get(&self) -> bool {
-        self.received.parts.method == Method::HEAD
-            && self.has_open_path()
-            && self.variant.api.strictness.has(Check::HeadAsGet)
+    /// Returns the other HTTP methods whose guards the request must pass, because a backend may run their handlers; usually none.
+    pub(crate) fn other_verbs(&self) -> Vec<Verb> {
+        let mut verbs = Vec::new();
+        if !self.has_open_path() {
+            return verbs;
+        }
+        let head = self.received.parts;
+        if head.method == Method::HEAD && self.variant.api.strictness.has(Check::HeadAsGet) {
+            verbs.push(Verb::Get);
+        }
+        if !self.has_loose_path() {
+            return verbs;
+        }
+        // Some gRPC servers, such as Node.js's, do not check the method.
+        let mut types = head.headers.get_all(header::CONTENT_TYPE).into_iter();
+        if head.method != Method::POST && types.any(|value| value.as_bytes().starts_with(b"application/grpc")) {
+            verbs.push(Verb::Post);
+        }
+        // A route for every method can send them all as one.
+        if let CompiledIntegration::HttpProxy(proxy) = self.route.integration
+            && let Some(fixed) = proxy.verb.as_ref().filter(|fixed| **fixed != head.method)
+            && self.route.method.verb.as_str() == "ANY"
+        {
+            verbs.extend(Verb::parse(fixed.as_str()));
+        }
+        verbs
     }
 
     /// Returns whether the request must also pass the guards of the other readings of its path.

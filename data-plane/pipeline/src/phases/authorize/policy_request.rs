@@ -63,9 +63,9 @@ impl<'a> PolicyRequest<'a> {
         let mut arn = arn_of(verb.as_str(), &path);
         let other_paths = path_aliases(routed, sent, &path);
         let mut aliases: Vec<String> = other_paths.iter().map(|alias| arn_of(verb.as_str(), alias)).collect();
-        if routed.counts_as_get() {
+        for other_verb in routed.other_verbs() {
             let paths = other_paths.iter().map(String::as_str).chain([&*path]);
-            aliases.extend(paths.map(|alias| arn_of("GET", alias)));
+            aliases.extend(paths.map(|alias| arn_of(other_verb.as_str(), alias)));
         }
         if routed.route.method.http_route().is_some() {
             // In an HTTP API, a trailing slash selects another route, so an Allow for `/a` must not cover `/a/`.

@@ -27,10 +27,11 @@ pub(crate) fn other_routes<'v>(routed: &Routed<'v>) -> Vec<OtherRoute<'v>> {
     let path = routed.received.as_view(routed.path_start).path();
     let may_fold = || routed.variant.api.has_unfolded_routes() || path.bytes().any(|byte| byte.is_ascii_uppercase());
     let is_respelled = routed.has_loose_path() && (!has_one_reading(path) || may_fold());
-    if is_respelled || routed.counts_as_get() { search(routed, path) } else { Vec::new() }
+    let verbs = routed.other_verbs();
+    if is_respelled || !verbs.is_empty() { search(routed, path, verbs) } else { Vec::new() }
 }
 
-fn search<'v>(routed: &Routed<'v>, sent: &str) -> Vec<OtherRoute<'v>> {
+fn search<'v>(routed: &Routed<'v>, sent: &str, other_verbs: Vec<Verb>) -> Vec<OtherRoute<'v>> {
     let Routed { stage, variant, route: own, .. } = routed;
     let mut found: Vec<OtherRoute<'v>> = Vec::new();
     let mut add = |route: Route<'v>, verb: Verb, reading: &str| {
@@ -44,7 +45,7 @@ fn search<'v>(routed: &Routed<'v>, sent: &str) -> Vec<OtherRoute<'v>> {
         }
     };
     let own_verb = Verb::parse(routed.received.parts.method.as_str());
-    for verb in own_verb.into_iter().chain(routed.counts_as_get().then_some(Verb::Get)) {
+    for verb in own_verb.into_iter().chain(other_verbs) {
         if !routed.has_loose_path() {
             let route = stage.route(variant, verb, sent, &mut Captures::new());
             route.into_iter().for_each(|route| add(route, verb, sent));
