@@ -23,7 +23,7 @@ def test_an_open_greedy_route_rejects_spellings_of_a_protected_path(cluster, ech
         "GET /admin/{proxy+}": {"apiKeyRequired": True, **proxy(f"{echo}/admin/{{proxy}}")},
     }
     api = rest_api(cluster, methods)
-    for path in ("/admin//", "/admin%2Fusers", "/%2fadmin/users"):
+    for path in ("/admin//", "/admin%2Fusers", "/%2fadmin/users", "/\\host/admin/users"):
         assert api.call(path).status == 403, path
     for path in ("/files/a%2Fb", "/files//a"):
         assert api.call(path).json()["path"] == path
@@ -111,3 +111,9 @@ def test_a_method_that_the_backend_would_take_for_another_passes_that_methods_gu
     assert api.call("/pets.Pets/Delete", method="PUT", headers={"Content-Type": "application/grpc+proto"}).status == 403
     api = rest_api(cluster, {"ANY /{proxy+}": proxy(f"{echo}/{{proxy}}", "POST")} | guarded)
     assert [api.call(path, method="PUT").status for path in ("/pets.Pets/List", "/pets.Pets/Delete")] == [200, 403]
+
+
+def test_an_encoded_slash_does_not_reach_a_deeper_route(cluster, echo):
+    guarded = {"apiKeyRequired": True, **proxy(f"{echo}/api/{{type}}/{{id}}/{{action}}")}
+    api = rest_api(cluster, {"GET /api/users/{id}": proxy(f"{echo}/api/users/{{id}}"), "GET /api/{type}/{id}/{action}": guarded})
+    assert [api.call(f"/api/users/{user}").status for user in ("7", "7;x", "7%2Fsecrets")] == [200, 200, 403]

@@ -8,7 +8,7 @@ use crate::{
     },
 };
 
-const READINGS_MAX: usize = 72;
+const READINGS_MAX: usize = 144;
 
 /// The `loose_paths` fuzz target, with its seeds and mutation dictionary.
 pub const TARGET: Target = Target {

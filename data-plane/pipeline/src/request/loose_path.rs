@@ -18,9 +18,10 @@ pub(crate) fn has_one_reading(path: &str) -> bool {
     before != b'/' || path == "/"
 }
 
-/// Returns the readings of `path`, at most 72. Each has canonical percent-encoding and no repeated slashes.
+/// Returns the readings of `path`, at most 144. Each has canonical percent-encoding and no repeated slashes.
 pub(crate) fn readings(path: &str) -> Vec<String> {
     let mut all = vec![path.to_owned()];
+    add_variants(&mut all, without_authority);
     // Parameters can be removed before or after decoding.
     add_variants(&mut all, without_parameters);
     replace_each(&mut all, |path| path.split('/').map(normalize_segment).collect::<Vec<_>>().join("/"));
@@ -50,6 +51,16 @@ fn replace_each(all: &mut Vec<String>, step: impl Fn(&str) -> String) {
     }
     all.sort_unstable();
     all.dedup();
+}
+
+/// A WHATWG parser, as in Node.js's `new URL(target, base)`, takes the segment after `//` or `/\` for a host. The backend's path can
+/// start in the middle of the client's, although a proxy then merges slashes.
+fn without_authority(path: &str) -> String {
+    const SEPARATORS: [char; 2] = ['/', '\\'];
+    let start = if path.starts_with("//") { Some(0) } else { path.find("/\\") };
+    let Some((prefix, rest)) = start.map(|start| path.split_at(start)) else { return path.to_owned() };
+    let (_host, below) = rest.trim_start_matches(SEPARATORS).split_once(SEPARATORS).unwrap_or_default();
+    format!("{prefix}/{below}")
 }
 
 fn without_parameters(path: &str) -> String {
@@ -95,6 +106,9 @@ mod tests {
             ("/admin;a%2Fb/users", "/admin/users"),
             ("/admin%2fusers", "/admin/users"),
             ("/admin\\users", "/admin/users"),
+            ("/\\host/admin/users", "/admin/users"),
+            ("//host\\admin", "/admin"),
+            ("/app/\\/host/admin", "/app/admin"),
             ("/public/..;/admin", "/admin"),
             ("/public%5c%2e%2e%5cadmin", "/admin"),
             ("//%61dmin//", "/admin"),
@@ -114,7 +128,7 @@ mod tests {
         #[test]
         fn readings_are_few_and_the_fast_check_hides_none(path in "/(/|\\.|;|a|B|%2e|%2f|%5C|%3b|%|\\\\){0,14}") {
             let all = readings(&path);
-            prop_assert!(all.len() <= 72 && all.iter().all(|reading| reading.starts_with('/') && !reading.contains("//")));
+            prop_assert!(all.len() <= 144 && all.iter().all(|reading| reading.starts_with('/') && !reading.contains("//")));
             if has_one_reading(&path) {
                 prop_assert_eq!(all, [path]);
             }

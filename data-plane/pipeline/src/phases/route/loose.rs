@@ -77,11 +77,13 @@ fn respelled(route: &str, reading: &str) -> String {
     segments.join("/")
 }
 
-/// Returns whether the route `other` is less specific than `own`: it has fewer literal segments, and none in place of a variable.
+/// Returns whether the route `other` is less specific than `own`: it has fewer literal segments, and none in place of a variable. A
+/// route with more segments is for other resources, unless it is a catch-all.
 fn is_fallback(other: &str, own: &str) -> bool {
     let mut pairs = other.split('/').zip(own.split('/'));
     let replaces_variable = pairs.any(|(other, own)| !other.starts_with('{') && own.starts_with('{'));
-    literal_segments(other) < literal_segments(own) && !replaces_variable
+    let is_deeper = !other.ends_with("+}") && other.matches('/').count() > own.matches('/').count();
+    literal_segments(other) < literal_segments(own) && !replaces_variable && !is_deeper
 }
 
 fn literal_segments(resource_path: &str) -> usize {
