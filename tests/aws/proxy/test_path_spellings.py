@@ -117,3 +117,21 @@ def test_an_encoded_slash_does_not_reach_a_deeper_route(cluster, echo):
     guarded = {"apiKeyRequired": True, **proxy(f"{echo}/api/{{type}}/{{id}}/{{action}}")}
     api = rest_api(cluster, {"GET /api/users/{id}": proxy(f"{echo}/api/users/{{id}}"), "GET /api/{type}/{id}/{action}": guarded})
     assert [api.call(f"/api/users/{user}").status for user in ("7", "7;x", "7%2Fsecrets")] == [200, 200, 403]
+
+
+def test_another_spelling_does_not_escape_a_fixed_query_parameter(cluster, echo):
+    mapped = proxy(f"{echo}/mapped", requestParameters={"integration.request.querystring.tenant": "context.stage"})
+    elsewhere = proxy("http://127.0.0.1:9/elsewhere?tenant=ann")
+    api = rest_api(cluster, catch_all(echo) | {"GET /orders": proxy(f"{echo}/orders?tenant=ann"), "GET /mapped": mapped, "GET /elsewhere": elsewhere})
+    assert [api.call(path).status for path in ("/orders", "/ORDERS?tenant=bob", "/ORDERS", "/MAPPED", "/ELSEWHERE")] == [200, 400, 400, 400, 200]
+
+
+def test_the_catch_alls_cache_does_not_store_the_response_of_another_route(cluster, echo):
+    methods = {"GET /{proxy+}": proxy(f"{echo}/{{proxy}}"), "GET /me": proxy(f"{echo}/me")}
+    api = rest_api(cluster, methods, "cacheClusterEnabled=true", "*/*/caching/enabled=true", "~1me/GET/caching/enabled=false")
+
+    def users(path):
+        return [api.call(path, headers={"X-User": user}).json()["headers"]["x-user"] for user in ("ann", "bob")]
+
+    assert users("/ME") == [["ann"], ["bob"]]
+    assert users("/shared") == [["ann"], ["ann"]]

@@ -5,7 +5,10 @@
 use std::cell::OnceCell;
 
 use http::{HeaderName, Uri, header, request};
-use sluice_compile::{CompiledIntegration, HeaderMapping, KeyNeed, Profile, QueryMapping, Route, ValueSource};
+use sluice_compile::{
+    CompiledIntegration, ContextVariable, HeaderMapping, HttpProxy, KeyNeed, Piece, Profile, QueryMapping, Route,
+    ValueSource,
+};
 use sluice_integrate::{is_gateway_header, query};
 use sluice_model::strictness::Check;
 
@@ -102,6 +105,45 @@ fn without_mapped_parameters(uri: &Uri, others: &[OtherRoute<'_>], profile: Prof
     Some(Uri::from_parts(parts).expect("only the query differs"))
 }
 
+/// Returns a query parameter that `other` fixes for the same backend, and `own` does not. It may be a filter, such as a tenant, so neither the
+/// client's value nor none is safe.
+pub(super) fn missing_parameter(own: &Route<'_>, other: &Route<'_>) -> Option<String> {
+    if proxy(own).zip(proxy(other)).is_some_and(|(own, other)| own.uri.origin != other.uri.origin) {
+        return None;
+    }
+    let present = fixed_parameters(own);
+    fixed_parameters(other).into_iter().find(|name| !present.contains(name))
+}
+
+/// Returns the names of the query parameters to which a route gives a value that the client cannot choose.
+fn fixed_parameters(route: &Route<'_>) -> Vec<String> {
+    /// Stands for a value from the client. A URI cannot contain it.
+    const CHOSEN: &str = "\0";
+    let is_fixed = |source: &ValueSource| {
+        !is_from_client(source) && !matches!(source, ValueSource::Context(ContextVariable::Absent))
+    };
+    let mapped = mappings(route).1.iter().filter(|mapping| is_fixed(&mapping.value));
+    let mut names: Vec<String> = mapped.map(|mapping| mapping.name.to_string()).collect();
+    let mut in_uri = String::new();
+    for piece in proxy(route).iter().flat_map(|proxy| &proxy.uri.query) {
+        match piece {
+            Piece::Literal(text) => in_uri.push_str(text),
+            Piece::Value(source) if !is_fixed(source) => in_uri.push_str(CHOSEN),
+            Piece::Value(_) => {}
+        }
+    }
+    let fixed = query::parameters(&in_uri).filter(|parameter| !parameter.sent.contains(CHOSEN));
+    names.extend(fixed.map(|parameter| query::decoded(parameter.name).into_owned()));
+    names
+}
+
+fn proxy<'a>(route: &Route<'a>) -> Option<&'a HttpProxy> {
+    match route.integration {
+        CompiledIntegration::HttpProxy(proxy) | CompiledIntegration::Http(_, proxy) => Some(proxy),
+        _ => None,
+    }
+}
+
 fn is_from_client(source: &ValueSource) -> bool {
     use ValueSource::{Body, BodyPath, Header, MultiHeader, MultiQuery, Query};
     matches!(source, Header(_) | MultiHeader(_) | Query(_) | MultiQuery(_) | Body | BodyPath(_))
@@ -113,10 +155,8 @@ fn source_header(source: &ValueSource) -> Option<&HeaderName> {
 
 /// Returns the headers and query parameters that a route sets for its backend.
 fn mappings<'a>(route: &Route<'a>) -> (&'a [HeaderMapping], &'a [QueryMapping]) {
-    match (route.integration, route.method.http_route()) {
-        (CompiledIntegration::HttpProxy(proxy) | CompiledIntegration::Http(_, proxy), _) => {
-            (&proxy.headers, &proxy.query)
-        }
+    match (proxy(route), route.method.http_route()) {
+        (Some(proxy), _) => (&proxy.headers, &proxy.query),
         (_, Some(http_route)) => (&http_route.request.headers, &http_route.request.query),
         (_, None) => (&[], &[]),
     }

@@ -3,7 +3,7 @@
 //! Each such route sees the request with its own path and HTTP method. It can only reject the request, and its identity is not forwarded.
 
 use http::{Method, Uri, request};
-use sluice_compile::{Captures, KeyNeed};
+use sluice_compile::Captures;
 use sluice_integrate::RequestBody;
 
 use crate::context::exchange::Exchange;
@@ -15,6 +15,7 @@ use crate::phases::authorize::{Authorized, IdentityCheck};
 use crate::phases::guard::Guarded;
 use crate::phases::phase::{enter, step};
 use crate::phases::pipeline::Pipeline;
+use crate::phases::pipeline::forged_values::missing_parameter;
 use crate::phases::route::loose::OtherRoute;
 use crate::request::received::Received;
 use crate::telemetry::phase_name;
@@ -39,11 +40,13 @@ impl Pipeline {
             if let Some(saved) = saved {
                 exchange.replace_identity(saved);
             }
-            if identity == IdentityCheck::Required || method.api_key == KeyNeed::Required {
-                // The cache key of the request's own route does not separate these callers.
-                own.guarded.routed.route.caching = None;
+            if let Some(name) = missing_parameter(&own.guarded.routed.route, &other.route) {
+                let detail = format!("the request would reach the backend without the query parameter {name}");
+                return Err(explained(Fault::new(FaultKind::MalformedRequest, detail).into(), other));
             }
         }
+        // The cache settings of the request's own route were not chosen for the responses of another.
+        own.guarded.routed.route.caching = None;
         Ok(())
     }
 
