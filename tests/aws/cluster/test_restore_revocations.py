@@ -148,3 +148,24 @@ def test_a_restore_names_a_returning_stage_policy_and_overlapping_value(cluster,
     warnings = str(cluster.cli("cluster", "restore", "--to", revision, "--yes")["warnings"])
     for expected in (f"policies of IAM user {user}", f"brings back stage debug of API {api}", f"a replaced value of API key {key}"):
         assert expected in warnings
+
+
+def test_a_restore_names_the_deleted_objects_and_former_owners_that_return(cluster, incident):
+    api, role, team, store = incident.api.name, unique("role"), unique("team"), certificate_id(incident.domain)
+    closed, moved = (rest_api(cluster, {"GET /a": proxy("http://127.0.0.1:9")}).name for _ in range(2))
+    cluster.cli("iam", "role", "create", role)
+    cluster.cli("team", "create", team)
+    cluster.cli("team", "assign", team, f"api/{moved}")
+    cluster.cli("api", "set", api, "disableExecuteApiEndpoint=true")
+    cluster.cli("api", "deploy", api, "--stage", "prod")
+    revision = incident.admin.revision()["number"]
+    cluster.cli("iam", "role", "delete", role, "--yes")
+    cluster.cli("api", "delete", closed, "--yes")
+    cluster.cli("domain", "delete", incident.domain, "--yes")
+    cluster.cli("team", "assign", "none", f"api/{moved}")
+    cluster.cli("trust-store", "set", store, "--chain-source", "STORE")
+    warnings = str(cluster.cli("cluster", "restore", "--to", revision, "--retain-revocations", "--yes")["warnings"])
+    for deleted in (f"IAM role {role}", f"API {closed}", f"domain {incident.domain}"):
+        assert f"brings back the deleted {deleted}" in warnings
+    for expected in (f"IAM callers, the API {moved}", "which no client can reach now", "accept intermediate authorities"):
+        assert expected in warnings

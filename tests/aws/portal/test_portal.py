@@ -212,6 +212,20 @@ def test_operator_decisions_bind_the_developer(portal):
         assert "rejected" in developer.refusal(action, portal.gold)
 
 
+def test_a_restore_can_keep_a_developer_rejected(cluster, new_portal, tmp_path):
+    portal = new_portal()
+    developer = Developer(portal, "hana").sign_in()
+    developer.act(SUBSCRIBE, portal.gold)
+    (pending,) = portal.subscriptions("--status", "PENDING")
+    portal.cli("portal", "subscription", "approve", portal.name, pending["id"])
+    cluster.cli("cluster", "backup", tmp_path / "backup")
+    portal.cli("portal", "subscription", "reject", portal.name, pending["id"], "--yes")
+    result = cluster.cli("cluster", "restore", tmp_path / "backup", "--retain-revocations", "--yes")
+    assert "the subscription of hana@example.com" in str(result["retainedRevocations"])
+    assert [subscription["status"] for subscription in portal.subscriptions()] == ["REJECTED"]
+    assert "rejected" in developer.refusal(CREATE_KEY, portal.gold)
+
+
 def test_sign_in_checks_state_token_and_claims(new_portal, provider):
     portal = new_portal()
     before = Developer(portal, "early").sign_in()

@@ -54,13 +54,21 @@ impl ChangedObjects {
         changed
     }
 
-    /// Selects every stage, domain, web ACL and IAM identity of a restored state, and the `current` domains, whose requests a wildcard
-    /// domain can take. Revived credentials are reported separately.
+    /// Selects every stage, domain, trust store, web ACL and IAM identity of a restored state, and the `current` domains, whose requests a
+    /// wildcard domain can take. Revived credentials are reported separately.
     pub fn from_restored(current: &StateView, restored: &StateView) -> Self {
         let keys = |view: &StateView, table| {
             view.list::<&str>(table, &[], None, usize::MAX - 1).items.into_iter().map(move |(key, _)| (table, key))
         };
-        let tables = [Table::Account, Table::Stage, Table::DomainName, Table::WebAcl, Table::IamUser, Table::IamRole];
+        let tables = [
+            Table::Account,
+            Table::Stage,
+            Table::DomainName,
+            Table::TrustStore,
+            Table::WebAcl,
+            Table::IamUser,
+            Table::IamRole,
+        ];
         let of_restored = tables.into_iter().flat_map(|table| keys(restored, table));
         Self { rows: of_restored.chain(keys(current, Table::DomainName)).collect(), is_restore: true }
     }

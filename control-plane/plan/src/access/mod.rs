@@ -15,6 +15,7 @@ mod identities;
 mod listing;
 mod parts;
 pub mod policy;
+mod restored;
 mod review;
 pub mod routing;
 #[cfg(test)]
@@ -26,6 +27,7 @@ pub use self::{
     changed::{ChangedObjects, frees_space},
     listing::list_routes,
     parts::GuardCache,
+    restored::unchecked_returns,
     review::{Comparison, compare_definitions, review},
     weakening::Weakening,
 };

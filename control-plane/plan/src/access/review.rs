@@ -71,7 +71,8 @@ impl<'a> Comparison<'a> {
 
 /// Returns the guards of the `changed` objects that are weaker after the change.
 pub fn review(comparison: Comparison<'_>, changed: &ChangedObjects) -> Vec<Weakening> {
-    let mut review = Review { states: comparison, apis: BTreeMap::new(), others: Vec::new() };
+    let mut review =
+        Review { states: comparison, is_restore: changed.is_restore, apis: BTreeMap::new(), others: Vec::new() };
     changed.keys(Table::RestApi).for_each(|key| review.definition(&key.concat()));
     changed.keys(Table::Stage).for_each(|key| review.stage(key));
     if changed.is_restore {
@@ -108,8 +109,12 @@ pub fn compare_definitions(
         Some(id) => ApiVersion::deployment(view, api_id, id),
         None => ApiVersion::definition(view, api_id).unwrap_or_default(),
     });
-    let mut review =
-        Review { states: Comparison::new(view, view, cache, 0, &|_| true), apis: BTreeMap::new(), others: Vec::new() };
+    let mut review = Review {
+        states: Comparison::new(view, view, cache, 0, &|_| true),
+        is_restore: false,
+        apis: BTreeMap::new(),
+        others: Vec::new(),
+    };
     review.versions(api_id, &old, &new, None, NewRoutes::Checked);
     review.apis.into_values().flat_map(ApiComparison::finish).collect()
 }
@@ -123,6 +128,7 @@ enum NewRoutes {
 
 struct Review<'a> {
     states: Comparison<'a>,
+    is_restore: bool,
     /// By API ID.
     apis: BTreeMap<String, ApiComparison>,
     others: Vec<Weakening>,
@@ -236,7 +242,17 @@ impl Review<'_> {
         let version = ApiVersion::served(after, stage);
         let settings = version.settings(after, cache, &stage.api_id);
         let mut earlier: Vec<_> = domains::entrances(before, stage).collect();
-        if !settings.is_default_endpoint_closed || earlier.is_empty() {
+        if !settings.is_default_endpoint_closed {
+            return;
+        }
+        if earlier.is_empty() {
+            // A first domain is intended, unless a restore adds it.
+            if self.is_restore && read::exists(before, Table::Stage, &stage.key()) {
+                let name = &domain.domain_name;
+                let loss = Loss::certain("mappings", format!("lets {name} serve"), json!([name, stage.stage_name]));
+                self.api(&stage.api_id)
+                    .entry(loss.with_detail(", which no client can reach now"), Some(&stage.stage_name));
+            }
             return;
         }
         let trust_store = domains::trust_store_name(after, domain);
@@ -300,7 +316,12 @@ impl Review<'_> {
         let Some((old, new)) = self.states.versions::<TrustStore>(key) else { return };
         let users = after.refs_to(Table::TrustStore, key, usize::MAX);
         let change = if users.is_empty() { TrustChange::Unused } else { TrustChange::Used };
-        self.add_shared(trust_losses(&old, &new, change), format!("trust store {}", new.name), || {
+        let mut losses = trust_losses(&old, &new, change);
+        if self.is_restore {
+            // A restore names the revived certificates itself.
+            losses.retain(|loss| loss.field == "chainSource");
+        }
+        self.add_shared(losses, format!("trust store {}", new.name), || {
             let users = users.iter().filter_map(|(_, key)| read::referrer::<DomainName>(after, key));
             users.flat_map(|domain| domains::targets(&domain)).collect()
         });

@@ -3,17 +3,21 @@
 use std::collections::BTreeMap;
 
 use prost::Message;
-use sluice_model::codes;
+use sluice_model::{
+    codes,
+    portal::{APPROVED, CANCELLED},
+    team::kind_name,
+};
 use sluice_plan::{
     StateView,
-    access::{ChangedObjects, Comparison, GuardCache, Weakening, credentials, review},
+    access::{ChangedObjects, Comparison, GuardCache, Weakening, credentials, review, unchecked_returns},
     document::read,
     error::{AdminError, warning},
     planner::{key_fields, seconds},
 };
 use sluice_proto::{
     admin::RetainedRevocations,
-    model::{ApiKey, Diagnostic, IamAccessKey, TrustStore, UsagePlan, UsagePlanKey},
+    model::{ApiKey, Diagnostic, IamAccessKey, PortalSubscription, TrustStore, UsagePlan, UsagePlanKey},
     raft::{BackupRow, StoredRow, Table},
 };
 use sluice_state::{MemoryTables, View};
@@ -102,6 +106,7 @@ impl<'a> RestoreReview<'a> {
             Table::ApiKey => self.api_key(&row)?,
             Table::IamAccessKey => self.access_key(&row),
             Table::TrustStore => self.trust_store(&row)?,
+            Table::PortalSubscription if self.lineage != Lineage::OtherCluster => self.subscription(&row),
             Table::Plan if self.lineage != Lineage::OtherCluster => self.plan(&row),
             Table::PlanKey if self.is_former_membership(&row) && self.revocations == Revocations::Retained => {
                 return Ok(None);
@@ -111,7 +116,7 @@ impl<'a> RestoreReview<'a> {
         if let (Some(retained), Revocations::Retained) = (retained, self.revocations) {
             row.row = retained.encode_to_vec().into();
         }
-        if ChangedObjects::is_read_after_restore(row.table()) {
+        if ChangedObjects::is_read_after_restore(row.table()) || is_api_ownership(&row) {
             self.restored.add_backup_row(&row);
         }
         Ok(Some(row))
@@ -149,6 +154,20 @@ impl<'a> RestoreReview<'a> {
         }
         self.add(credentials::revived_access_key(current.as_ref(), &restored)?);
         Some(StoredRow { document: credentials::inactive_access_key(restored).encode_to_vec().into(), ..stored })
+    }
+
+    /// Returns the row with its current status, if it would approve a developer again.
+    fn subscription(&mut self, row: &BackupRow) -> Option<StoredRow> {
+        let (stored, restored) = decode::<PortalSubscription>(row)?;
+        let PortalSubscription { portal_name, id, subject, .. } = &restored;
+        let current = read::find::<PortalSubscription>(self.current, &[portal_name.clone(), id.clone()]);
+        let status = current.map_or_else(|| CANCELLED.to_owned(), |current| current.document.status);
+        if restored.status != APPROVED || status == APPROVED {
+            return None;
+        }
+        let developer = restored.email.as_ref().unwrap_or(subject);
+        self.add(format!("the subscription of {developer} in portal {portal_name}"));
+        Some(StoredRow { document: PortalSubscription { status, ..restored }.encode_to_vec().into(), ..stored })
     }
 
     /// Returns the row without the stages that were detached from the plan, if there are any.
@@ -210,7 +229,10 @@ impl<'a> RestoreReview<'a> {
     pub(super) fn finish(self) -> Findings {
         let restored = View(&self.restored);
         let comparison = Comparison::new(self.current, &restored, self.cache, self.now_ms, &|_| true);
-        let weakened = review(comparison, &ChangedObjects::from_restored(self.current, &restored));
+        let mut weakened = review(comparison, &ChangedObjects::from_restored(self.current, &restored));
+        if self.lineage != Lineage::OtherCluster {
+            weakened.extend(unchecked_returns(self.current, &restored));
+        }
         let weakened = weakened.iter().map(Weakening::to_warning);
         if self.revocations == Revocations::Retained {
             return Findings { warnings: weakened.collect(), retained: Some(self.revived) };
@@ -223,6 +245,12 @@ impl<'a> RestoreReview<'a> {
         };
         Findings { warnings: items.iter().map(revival).chain(weakened).collect(), retained: None }
     }
+}
+
+/// Returns whether a row may name an API's team. The same table has a row for each of a team's API keys, which can be millions.
+fn is_api_ownership(row: &BackupRow) -> bool {
+    let kind = kind_name(Table::RestApi).expect("teams can own APIs").as_bytes();
+    row.table() == Table::TeamObject && row.key.windows(kind.len()).any(|part| part == kind)
 }
 
 /// Decodes a row and its document. The state machine rejects a damaged row.
