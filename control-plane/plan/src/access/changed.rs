@@ -21,7 +21,8 @@ const TABLES: [Table; 10] = [
     Table::IamAccessKey,
 ];
 /// The tables of an API's documents that decide access. A method's path is in its resource.
-const API_TABLES: [Table; 5] = [Table::RestApi, Table::Resource, Table::Method, Table::Route, Table::Authorizer];
+const API_TABLES: [Table; 6] =
+    [Table::RestApi, Table::Resource, Table::Method, Table::Route, Table::RouteIntegration, Table::Authorizer];
 
 /// The rows to compare, by table and key. An API's documents are represented by its row.
 #[derive(Debug, Default)]

@@ -11,6 +11,7 @@ use sluice_model::protocol::DEFAULT;
 use super::{
     authorization::{self, Authorization},
     guards::{Guards, RouteGuards},
+    mappings::Mappings,
     parts::ApiSettings,
     policy::PolicyChange,
     routing::{self, shape},
@@ -56,7 +57,10 @@ impl ApiComparison {
     pub(super) fn compare(&mut self, before: Side<'_>, after: Side<'_>, stage: Option<&str>) {
         let Guards { settings, routes, .. } = before.guards;
         // Without guards of single routes, it does not matter where a request goes.
-        let is_guarded = settings.policy.is_some() || routes.values().any(RouteGuards::needs_credentials);
+        let has_guard = |route: &RouteGuards| {
+            route.needs_credentials() || route.mappings.as_ref().is_some_and(Mappings::has_identity)
+        };
+        let is_guarded = settings.policy.is_some() || routes.values().any(has_guard);
         let pairs = if is_guarded { self.pairs(before, after, stage) } else { Vec::new() };
         let all: Vec<&str> = after.guards.routes.keys().map(|name| &**name).collect();
         self.add_losses(before, after, stage, &all, pairs);
@@ -110,7 +114,8 @@ impl ApiComparison {
             }
             let of_authorization =
                 authorization::compare(pair.old.authorization.as_ref(), pair.new.authorization.as_ref());
-            for loss in of_authorization.into_iter().chain(key_loss(&pair, has_other_keys)) {
+            for loss in of_authorization.into_iter().chain(key_loss(&pair, has_other_keys)).chain(mapping_losses(&pair))
+            {
                 self.add_route(loss, stage, pair.name);
             }
         }
@@ -171,12 +176,6 @@ fn setting_losses(old: &ApiSettings, new: &ApiSettings) -> Vec<Loss> {
         let loss = Loss::certain("relaxedChecks", format!("turns off the check {check} in"), json!(check));
         losses.push(loss.with_hint("if that is not intended, remove it from relaxedChecks"));
     }
-    let is_replaced = |name: &str| new.defaults.request_headers.keys().any(|other| other.eq_ignore_ascii_case(name));
-    for name in old.defaults.request_headers.keys().filter(|name| !is_replaced(name)) {
-        let loss =
-            Loss::possible("defaults.requestHeaders", format!("lets clients set the header {name} in"), json!(name));
-        losses.push(loss.with_hint("if the backend trusts this header, retain it in the defaults"));
-    }
     losses
 }
 
@@ -203,6 +202,16 @@ fn key_loss(pair: &RoutePair<'_>, has_other_keys: bool) -> Option<Loss> {
         }
         _ => None,
     }
+}
+
+fn mapping_losses(pair: &RoutePair<'_>) -> Vec<Loss> {
+    let (Some(old), Some(new)) = (&pair.old.mappings, &pair.new.mappings) else { return Vec::new() };
+    let loss = |name| {
+        Loss::possible("requestParameters", format!("lets clients set the {name} in"), json!(name))
+            .with_detail(", which had the caller's identity")
+            .with_hint("if the backend trusts this value, retain its mapping")
+    };
+    old.opened_by(new).into_iter().map(loss).collect()
 }
 
 /// Pairs each old route with the new ones that receive its requests.

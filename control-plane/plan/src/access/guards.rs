@@ -18,6 +18,7 @@ use sluice_proto::{
 
 use super::{
     authorization::Authorization,
+    mappings::Mappings,
     parts::{ApiSettings, DeclaredRoute, GuardCache, Target},
 };
 use crate::{
@@ -112,6 +113,8 @@ pub(super) struct RouteGuards {
     pub(super) needs_key: bool,
     /// Whether the gateway itself responds to CORS preflight requests here.
     pub(super) is_preflight: bool,
+    /// The values that the route sets for its backend, if it has one.
+    pub(super) mappings: Option<Mappings>,
 }
 
 impl RouteGuards {
@@ -129,12 +132,16 @@ impl Guards {
         let authorizers = parts.iter().flat_map(|part| &part.authorizers);
         let authorizers: HashMap<&str, Arc<Authorizer>> =
             authorizers.map(|authorizer| (authorizer.id.as_str(), on_stage(authorizer, &variables))).collect();
+        let integrations = parts.iter().flat_map(|part| &part.integrations);
+        let integrations: HashMap<&str, &Mappings> =
+            integrations.map(|(id, mappings)| (id.as_str(), mappings)).collect();
         // An HTTP API does not serve a route without an integration, so its requests go to another.
         let serves_all = settings.protocol != Protocol::Http || settings.defaults.backend.is_some();
         let is_served = |route: &&DeclaredRoute| serves_all || route.target != Target::Missing;
         let declared = parts.iter().flat_map(|part| &part.routes).filter(is_served);
-        let mut routes: BTreeMap<_, _> =
-            declared.map(|route| (Arc::clone(&route.name), resolve(route, &settings.defaults, &authorizers))).collect();
+        let mut routes: BTreeMap<_, _> = declared
+            .map(|route| (Arc::clone(&route.name), resolve(route, &settings.defaults, &authorizers, &integrations)))
+            .collect();
         if settings.protocol == Protocol::WebSocket {
             inherit_from_connect(&mut routes);
         }
@@ -157,7 +164,12 @@ fn on_stage(authorizer: &Authorizer, variables: &Variables) -> Arc<Authorizer> {
     })
 }
 
-fn resolve(route: &DeclaredRoute, api: &ApiDefaults, authorizers: &HashMap<&str, Arc<Authorizer>>) -> RouteGuards {
+fn resolve(
+    route: &DeclaredRoute,
+    api: &ApiDefaults,
+    authorizers: &HashMap<&str, Arc<Authorizer>>,
+    integrations: &HashMap<&str, &Mappings>,
+) -> RouteGuards {
     let by_authorizer = |id: &str, scopes| Authorization::new(authorizers.get(id).cloned().unwrap_or_default(), scopes);
     let authorization = match &route.authorizer_id {
         _ if route.is_signed => Some(Authorization::Iam),
@@ -171,8 +183,10 @@ fn resolve(route: &DeclaredRoute, api: &ApiDefaults, authorizers: &HashMap<&str,
         // AWS's tools create a preflight's method before its mock.
         Target::Missing => api.backend.is_some(),
     };
+    let own = route.integration_id.as_deref().and_then(|id| integrations.get(id).copied()).unwrap_or(&route.mappings);
     RouteGuards {
         authorization,
+        mappings: if has_backend { Some(own.clone().with_defaults(&api.request_headers)) } else { None },
         needs_key: route.needs_key || defaults::requires_key(api, &route.name),
         is_preflight: route.is_options && !has_backend,
     }

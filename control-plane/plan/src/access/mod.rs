@@ -13,6 +13,7 @@ mod domains;
 mod guards;
 mod identities;
 mod listing;
+mod mappings;
 mod parts;
 pub mod policy;
 mod restored;

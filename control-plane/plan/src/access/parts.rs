@@ -12,10 +12,11 @@ use sluice_model::{
     protocol::{Protocol, target_id},
 };
 use sluice_proto::{
-    model::{ApiDefaults, Authorizer, Method, Resource, RestApi, Route},
+    model::{ApiDefaults, Authorizer, Method, Resource, RestApi, Route, RouteIntegration},
     raft::Table,
 };
 
+use super::mappings::Mappings;
 use crate::{StateView, cache::compiler::uncached_entries_of_parts, document::read};
 
 /// The cache is emptied when it has more parts and routes than this.
@@ -44,6 +45,10 @@ pub(super) struct DeclaredRoute {
     pub(super) needs_key: bool,
     pub(super) is_options: bool,
     pub(super) target: Target,
+    /// The mappings of a method's own integration.
+    pub(super) mappings: Mappings,
+    /// The integration of a route, which is a document of its own.
+    pub(super) integration_id: Option<String>,
 }
 
 /// The integration that a method or route has of its own.
@@ -60,6 +65,8 @@ pub(super) struct PartGuards {
     pub(super) settings: Option<ApiSettings>,
     pub(super) routes: Vec<DeclaredRoute>,
     pub(super) authorizers: Vec<Authorizer>,
+    /// The mappings of the integrations that have any, by ID.
+    pub(super) integrations: Vec<(String, Mappings)>,
 }
 
 /// Caches the guards in parts. An edit rewrites one part, so only that one is read again.
@@ -102,7 +109,12 @@ impl PartGuards {
         let routes = documents::<Route>(entries, Table::Route).map(DeclaredRoute::from_route);
         let api = documents::<RestApi>(entries, Table::RestApi).next();
         let default_authorizer = api.as_ref().and_then(defaults::authorizer);
+        let integrations = documents::<RouteIntegration>(entries, Table::RouteIntegration);
+        let mapping = integrations.filter(|integration| !integration.request_parameters.is_empty());
         Self {
+            integrations: mapping
+                .map(|integration| (integration.id, Mappings::new(&integration.request_parameters)))
+                .collect(),
             settings: api.map(ApiSettings::new),
             routes: methods.chain(routes).collect(),
             authorizers: documents(entries, Table::Authorizer).chain(default_authorizer).collect(),
@@ -135,6 +147,7 @@ impl DeclaredRoute {
             Some(integration) if integration.r#type == "MOCK" => Target::Mock,
             Some(_) => Target::Backend,
         };
+        let integration = method.method_integration.as_ref();
         Self {
             name: name.into(),
             is_signed: method.authorization_type() == "AWS_IAM",
@@ -143,11 +156,14 @@ impl DeclaredRoute {
             needs_key: method.api_key_required(),
             is_options: method.http_method == "OPTIONS",
             target,
+            mappings: integration.map(|integration| Mappings::new(&integration.request_parameters)).unwrap_or_default(),
+            integration_id: None,
         }
     }
 
     fn from_route(route: Route) -> Self {
-        let target = if target_id(&route).is_some() { Target::Backend } else { Target::Missing };
+        let integration_id = target_id(&route).map(str::to_owned);
+        let target = if integration_id.is_some() { Target::Backend } else { Target::Missing };
         let method = Method {
             authorization_type: route.authorization_type,
             authorizer_id: route.authorizer_id,
@@ -155,6 +171,6 @@ impl DeclaredRoute {
             api_key_required: route.api_key_required,
             ..Method::default()
         };
-        Self { target, ..Self::from_method(&route.route_key, &method) }
+        Self { target, integration_id, ..Self::from_method(&route.route_key, &method) }
     }
 }

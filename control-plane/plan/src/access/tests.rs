@@ -134,10 +134,37 @@ fn a_preflight_route_that_gets_a_backend_is_a_new_route() {
 }
 
 #[test]
-fn a_removed_default_request_header_may_admit_more() {
-    let with_header = |name: &str| with_settings(json!({"defaults": {"requestHeaders": {name: "$context.stage"}}}));
-    assert_eq!(warnings([with_header("X-User")], [with_header("x-user")]), [""; 0]);
-    assert!(warnings([with_header("X-User")], [with_header("X-Other")]).concat().contains("set the header X-User"));
+fn a_value_from_the_callers_identity_warns_if_the_client_can_now_set_it() {
+    let with = |default: Option<&str>, own: Option<&str>| {
+        let mut integration = json!({"type": "HTTP_PROXY", "httpMethod": "GET", "uri": "http://192.0.2.1"});
+        if let Some(source) = own {
+            integration["requestParameters"] = json!({"integration.request.header.x-user": source});
+        }
+        let method = json!({"methodIntegration": integration, "requestParameters": {"method.request.header.a": false}});
+        let defaults = default.map_or(json!({}), |value| json!({"requestHeaders": {"X-User": value}}));
+        api(json!({"GET /a": method}), json!({"defaults": defaults}))
+    };
+    let by_default = with(Some("$context.identity.caller"), None);
+    let by_route = with(None, Some("context.identity.caller"));
+    let overridden = with(Some("$context.identity.caller"), Some("method.request.header.a"));
+    for (old, new, is_opened) in [
+        (&by_default, &by_route, false),
+        (&by_route, &with(None, Some("'fixed'")), false),
+        (&by_default, &with(None, None), true),
+        (&by_route, &with(None, None), true),
+        (&by_default, &overridden, true),
+    ] {
+        let found = warnings([old.clone()], [new.clone()]).concat();
+        assert_eq!(found.contains("lets clients set the header x-user"), is_opened, "{new:?}");
+    }
+
+    let http_api = |parameters: Value| {
+        let integration = json!({"integrationType": "HTTP_PROXY", "integrationUri": "http://192.0.2.1", "requestParameters": parameters});
+        object("HttpApi", "pets", &json!({"routes": {"GET /a": {"integration": integration}}}))
+    };
+    let [old, new] =
+        ["overwrite", "append"].map(|action| json!({format!("{action}:querystring.ip"): "$context.identity.sourceIp"}));
+    assert!(warnings([http_api(old)], [http_api(new)]).concat().contains("query parameter ip"));
 }
 
 #[test]
