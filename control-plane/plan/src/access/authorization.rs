@@ -7,6 +7,8 @@ use sluice_proto::model::{Authorizer, JwtIssuer};
 
 use super::weakening::Loss;
 
+/// The cache TTL of a REST API's Lambda authorizer that sets none.
+const FUNCTION_TTL_DEFAULT_S: i32 = 300;
 const FIELD: &str = "authorizationType";
 
 /// How a route identifies its callers.
@@ -120,11 +122,14 @@ fn other_widening(old: &Authorizer, new: &Authorizer) -> Option<&'static str> {
     let sources = |authorizer: &Authorizer| {
         authorizer.identity_source().split(',').map(|source| source.trim().to_lowercase()).collect::<BTreeSet<_>>()
     };
+    let ttl = |authorizer: &Authorizer| authorizer.authorizer_result_ttl_in_seconds.unwrap_or(FUNCTION_TTL_DEFAULT_S);
     let expression = old.identity_validation_expression();
     let is_other_function =
         old.authorizer_uri != new.authorizer_uri || old.enable_simple_responses() != new.enable_simple_responses();
     if is_function(old) && is_other_function {
         Some("function")
+    } else if is_function(old) && ttl(new) > ttl(old) {
+        Some("cache TTL")
     } else if let Some(setting) = url_widening(old, new) {
         Some(setting)
     } else if !jwt_issuers(new).iter().all(has_known_rules) {

@@ -285,19 +285,23 @@ impl Review<'_> {
     /// Compares the stage that now serves some requests of a domain with the one that did.
     fn moved(&mut self, domain_name: &str, Move { condition, from, to }: &Move) {
         let Comparison { before, after, cache, is_visible, .. } = self.states;
-        let guards = |view: &StateView, destination: &Destination| {
-            let Destination { api_id, stage, .. } = destination;
-            let stage = read::find::<Stage>(view, &[api_id.clone(), stage.clone()])?.document;
-            Some(condition.routes(destination, Guards::derive(view, cache, api_id, &ApiVersion::served(view, &stage))))
+        let stage = |view: &StateView, destination: &Destination| {
+            Some(read::find::<Stage>(view, &[destination.api_id.clone(), destination.stage.clone()])?.document)
         };
-        let Some((old, mut new)) = guards(before, from).filter(|_| is_visible(&from.api_id)).zip(guards(after, to))
-        else {
+        let Some((old_stage, new_stage)) = stage(before, from).zip(stage(after, to)) else { return };
+        if !is_visible(&from.api_id) {
             return;
-        };
-        // The default endpoint is not at this address.
-        new.settings.is_default_endpoint_closed = true;
+        }
+        let old = condition
+            .routes(from, Guards::derive(before, cache, &from.api_id, &ApiVersion::served(before, &old_stage)));
         let mut comparison = ApiComparison::new(condition.describe(domain_name));
-        comparison.compare_moved(Side { view: before, guards: &old }, Side { view: after, guards: &new });
+        for version in [ApiVersion::served(after, &new_stage)].into_iter().chain(ApiVersion::canary(after, &new_stage))
+        {
+            let mut new = condition.routes(to, Guards::derive(after, cache, &to.api_id, &version));
+            // The default endpoint is not at this address.
+            new.settings.is_default_endpoint_closed = true;
+            comparison.compare_moved(Side { view: before, guards: &old }, Side { view: after, guards: &new });
+        }
         if from.stage != to.stage && old.settings.policy.as_deref().is_some_and(names_stages) {
             let effect = format!("applies the resource policy for stage {} instead of {} to", to.stage, from.stage);
             comparison.entry(Loss::possible("policy", effect, json!([from.stage, to.stage])), None);

@@ -451,3 +451,32 @@ fn a_restore_compares_a_domain_that_it_deletes_with_the_wildcard() {
     let found = review(comparison, &ChangedObjects::from_restored(&current, &earlier));
     assert!(found[0].to_warning().message.contains("API key requirement from a.example.test"), "{found:?}");
 }
+
+#[test]
+fn a_mapping_that_moves_is_compared_with_the_canary_of_its_new_stage() {
+    let cluster = new_cluster();
+    let both_stages = json!({"stages": {"prod": {"deploy": true}, "next": {"deploy": true}}});
+    apply(&cluster, vec![api(json!({"GET /a": key()}), both_stages), domain("api.example.test", "next", json!({}))]);
+    apply(&cluster, vec![api(json!({"GET /a": {}}), json!({"stages": {"prod": {}, "next": {}}}))]);
+    let api_id = cluster.view().list::<&str>(Table::RestApi, &[], None, 1).items.remove(0).0.concat();
+    let settings = CanarySettings { percent_traffic: Some(50.0), ..CanarySettings::default() };
+    cluster.done(deploy_canary(&api_id, "prod", settings));
+    let found = apply(&cluster, vec![domain("api.example.test", "prod", json!({}))]);
+    assert!(found.iter().any(|found| found.describe().contains("removes the API key requirement")), "{found:?}");
+}
+
+#[test]
+fn a_web_acl_warns_about_a_new_label_before_an_allowing_rule() {
+    let geo = |country: &str| json!({"GeoMatchStatement": {"CountryCodes": [country]}});
+    let label = |name: &str, priority: u32, country: &str| {
+        let labels = json!([{"Name": "trusted"}]);
+        json!({"Name": name, "Priority": priority, "Statement": geo(country), "Action": {"Count": {}}, "RuleLabels": labels})
+    };
+    let statement = json!({"LabelMatchStatement": {"Scope": "LABEL", "Key": "trusted"}});
+    let allow = json!({"Name": "allow", "Priority": 9, "Statement": statement, "Action": {"Allow": {}}});
+    let acl = |rules: Value| object("WebAcl", "edge", &json!({"defaultAction": {"Block": {}}, "rules": rules}));
+    let protected = with_settings(json!({"stages": {"prod": {"deploy": true, "webAclArn": "edge"}}}));
+    let old = acl(json!([label("a", 1, "AQ"), allow]));
+    let new = acl(json!([label("a", 1, "AQ"), label("b", 2, "BV"), allow]));
+    assert!(warnings([old, protected], [new]).concat().contains("web ACL edge"));
+}

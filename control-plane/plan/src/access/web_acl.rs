@@ -32,22 +32,23 @@ struct DecidingRule {
 /// Returns the evidence for a warning if `new` may allow more than `old`, with the rule groups and sets of their own states.
 pub(super) fn compare(before: &StateView, old: &WebAcl, after: &StateView, new: &WebAcl) -> Option<Value> {
     let blocks_by_default = |acl: &WebAcl| acl.default_action.as_ref().is_some_and(|action| action.block.is_some());
-    if blocks_by_default(old) && !blocks_by_default(new) {
-        return Some(json!("defaultAction"));
-    }
     let old_rules = deciding_rules(before, &old.rules, Outcome::Block);
     let new_rules = deciding_rules(after, &new.rules, Outcome::Block);
+    // The evidence has every finding, so that an accepted warning does not cover a further one.
+    let mut evidence = Vec::new();
+    if blocks_by_default(old) && !blocks_by_default(new) {
+        evidence.push(json!("defaultAction"));
+    }
     if let Some(rule) = first_weakened(&old_rules, &new_rules) {
         let all: Vec<&Value> = new_rules.iter().map(|rule| &rule.statement).collect();
-        return Some(json!([rule.statement, all]));
+        evidence.push(json!([rule.statement, all]));
     }
     if old.association_config.is_some() && old.association_config != new.association_config {
-        return Some(json!(new.association_config));
+        evidence.push(json!(new.association_config));
     }
     let retained = new_rules.iter().filter(|rule| old_rules.contains(rule));
-    let sets: Vec<Value> =
-        retained.filter_map(|rule| widened_set(before, after, &rule.statement, rule.outcome)).collect();
-    (!sets.is_empty()).then(|| json!(sets))
+    evidence.extend(retained.filter_map(|rule| widened_set(before, after, &rule.statement, rule.outcome)));
+    (!evidence.is_empty()).then(|| json!(evidence))
 }
 
 /// Returns a rule that has stopped blocking, or that lets requests skip one that blocked them.
@@ -60,7 +61,9 @@ fn first_weakened<'a>(old: &'a [DecidingRule], new: &'a [DecidingRule]) -> Optio
             return Some(overtaking);
         }
     }
-    new.iter().find(|rule| rule.outcome == Outcome::Allow && !old.contains(rule))
+    // A new rule can also add a label that a later one allows.
+    let last_allow = new.iter().rposition(|rule| rule.outcome == Outcome::Allow)?;
+    new[..=last_allow].iter().find(|rule| rule.outcome != Outcome::Block && !old.contains(rule))
 }
 
 /// Lists `rules` in the order of evaluation, with those of rule groups in their place. A blocking rule gets the outcome `blocking`.
