@@ -177,7 +177,7 @@ async fn report(
         _ => timeout(DELIVERY_TIMEOUT, spool.settled()).await,
     };
     let is_delivered = spool.is_delivered();
-    if waited.is_err() {
+    if waited.is_err() && !is_delivered {
         match spool.is_on_disk() {
             true => {
                 warn!("the most recent metrics and logs are buffered on disk and will be sent after the next start")

@@ -193,10 +193,11 @@ impl Spool {
         self.until(|files| files.cursors.iter().all(|cursor| cursor.is_stuck || cursor.passed >= files.written)).await;
     }
 
-    /// Starts shutdown, and waits through failed deliveries until the records are [delivered](Self::is_delivered). Cancel safe.
+    /// Starts shutdown, and waits through failed deliveries until every reader has delivered all records. Cancel safe.
     pub(crate) async fn delivered(&self) {
         self.settled().await;
-        self.until(has_delivered).await;
+        let is_done = |files: &Files, cursor: &ReadCursor| cursor.is_redundant || cursor.passed >= files.written;
+        self.until(|files| has_delivered(files) && files.cursors.iter().all(|cursor| is_done(files, cursor))).await;
     }
 
     /// Returns whether a control node has every record, and so has the destination of access logs, if there is one.

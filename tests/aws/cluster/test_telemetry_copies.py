@@ -68,6 +68,15 @@ def gateway(tmp_path):
         yield Gateway(stack, tmp_path)
 
 
+def count_repairs(gateway):
+    logs = [node.directory.with_suffix(".log").read_text() for node in gateway.group.nodes]
+    return sum(log.count("the copies of metrics and logs are complete") for log in logs)
+
+
+def is_repaired(gateway, before):
+    assert count_repairs(gateway) > before
+
+
 def test_replacing_every_control_node_loses_nothing(gateway):
     for old in list(gateway.group.nodes):
         gateway.send()
@@ -83,20 +92,13 @@ def test_replacing_every_control_node_loses_nothing(gateway):
 
 @pytest.mark.slow
 def test_the_second_copy_is_restored_after_each_loss(gateway):
-    def count_repairs():
-        logs = [node.directory.with_suffix(".log").read_text() for node in gateway.group.nodes]
-        return sum(log.count("the copies of metrics and logs are complete") for log in logs)
-
-    def is_repaired(before):
-        assert count_repairs() > before
-
     gateway.send()
     gateway.assert_complete()
     for old in list(gateway.group.nodes):
         assert "telemetry-not-copied" in gateway.remove(old, is_lost=True)
-        before = count_repairs()
+        before = count_repairs(gateway)
         gateway.group.add()
-        eventually(lambda before=before: is_repaired(before))
+        eventually(lambda before=before: is_repaired(gateway, before))
         gateway.send()
         gateway.assert_complete()
 
@@ -146,3 +148,19 @@ def test_a_data_node_that_returns_to_a_snapshot_loses_no_later_record(gateway, t
         gateway.send()
         gateway.assert_complete()
     assert gateway.metrics()["missingFrames"] > 0, "the node may have had unsent records"
+
+
+@pytest.mark.slow
+def test_the_copies_are_repaired_when_a_control_node_returns(gateway):
+    gateway.send()
+    gateway.assert_complete()
+    eventually(lambda: is_repaired(gateway, 0))
+    follower = gateway.group.followers()[0]
+    follower.kill()
+    gateway.send()
+    # The leader surveys the stores once a second, and shows no sign of it.
+    time.sleep(3)
+    before = count_repairs(gateway)
+    follower.start()
+    eventually(lambda: is_repaired(gateway, before))
+    gateway.assert_complete()

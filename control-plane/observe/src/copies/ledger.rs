@@ -51,6 +51,7 @@ pub(super) fn updated(ledger: &Ledger, presence: &Presence, now_ms: u64) -> Ledg
         next.stores.retain(|store| !gone.contains(&store));
         next.repaired_among.clear();
     }
+    next.has_had_absence |= !absent(ledger, &presence.present).is_empty();
     next.stores.extend(presence.staying.iter().filter(|store| !ledger.stores.contains(store)).cloned());
     next
 }
@@ -65,6 +66,7 @@ pub(super) fn repaired(ledger: &Ledger, presence: &Presence) -> Ledger {
     } else {
         next.stores.clone_from(&presence.staying);
         next.repaired_among = presence.staying_ids();
+        next.has_had_absence = false;
     }
     next
 }
@@ -131,6 +133,15 @@ mod tests {
             let next = updated(&ledger(before), &presence(present, members), 7);
             assert_eq!(next.lost_before_ms.is_some(), is_lost, "{case}");
         }
+    }
+
+    #[test]
+    fn an_absence_is_remembered_until_the_next_pass() {
+        let all = presence(&[1, 2, 3], &[1, 2, 3]);
+        let during = updated(&ledger(&[1, 2, 3]), &presence(&[2, 3], &[1, 2, 3]), 7);
+        let after = updated(&during, &all, 8);
+        assert!(after.has_had_absence);
+        assert_eq!(repaired(&after, &all), ledger(&[1, 2, 3]));
     }
 
     #[test]

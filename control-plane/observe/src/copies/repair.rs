@@ -251,7 +251,7 @@ fn is_pass_due(ledger: &Ledger, survey: &Survey, progress: &mut Progress) -> boo
     let since = |store_id| progress.absent_since.get(&store_id).copied().unwrap_or_else(Instant::now);
     progress.absent_since = absent.iter().map(|store| (store.store_id, since(store.store_id))).collect();
     if absent.is_empty() {
-        return ledger.repaired_among != survey.presence.staying_ids();
+        return ledger.has_had_absence || ledger.repaired_among != survey.presence.staying_ids();
     }
     let has_timed_out = progress.absent_since.values().any(|since| since.elapsed() >= ABSENCE_MAX);
     let is_lost = has_timed_out || !survey.presence.gone(ledger).is_empty();

@@ -364,6 +364,8 @@ async fn a_failed_delivery_settles_the_spool_but_does_not_deliver_it() {
     assert!(!spool.is_delivered());
     assert!(tokio::time::timeout(Duration::from_millis(10), spool.delivered()).await.is_err());
     spool.acknowledge(1, &batches[1]);
-    spool.delivered().await;
     assert!(spool.is_delivered());
+    assert!(tokio::time::timeout(Duration::from_millis(10), spool.delivered()).await.is_err(), "it has only one copy");
+    spool.acknowledge(0, &batches[0]);
+    spool.delivered().await;
 }
