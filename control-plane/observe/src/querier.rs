@@ -101,10 +101,18 @@ impl ClusterQuerier {
     /// Adds the removals from before the ledger's time, if they may have taken all copies of a record. Releases up to 0.5.0 copy nothing.
     pub(crate) fn with_early_removals(&self, from_ms: u64, mut coverage: Coverage) -> Coverage {
         let removed = self.removed_without_copy(from_ms, coverage);
-        let copies = TELEMETRY_COPIES.min(self.raft.members().len());
-        if coverage.incomplete_before_ms.is_none() && removed.len() >= copies {
-            coverage.incomplete_before_ms = removed.iter().map(|node| node.removed_ms).max();
+        if coverage.incomplete_before_ms.is_some() || removed.is_empty() {
+            return coverage;
         }
+        if removed.len() >= TELEMETRY_COPIES {
+            coverage.incomplete_before_ms = removed.iter().map(|node| node.removed_ms).max();
+            return coverage;
+        }
+        // The node may have been the only one until the oldest of the others joined.
+        let nodes = self.raft.view().nodes().into_iter().filter(|node| node.role == NodeRole::Control.as_str());
+        let oldest = nodes.min_by_key(|node| node.joined_ms);
+        let successor = oldest.filter(|node| removed[0].raft_id < node.raft_id && from_ms < node.joined_ms);
+        coverage.incomplete_before_ms = successor.map(|node| node.joined_ms);
         coverage
     }
 

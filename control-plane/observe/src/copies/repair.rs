@@ -151,6 +151,14 @@ impl CopyRepair {
         if survey.presence.staying.is_empty() {
             return Err(Status::unavailable("no remaining control node has a store that responds"));
         }
+        // The first ledger vouches for all later removals, so it must list the store of every member.
+        if survey.ledger().is_none() && survey.presence.present.len() < survey.presence.members.len() {
+            // A node that is still starting must not count as a failure, which would delay the first ledger.
+            if waiting.is_empty() {
+                return Ok(());
+            }
+            return Err(Status::unavailable("a control node is down; start or remove that one first"));
+        }
         let now_ms = members.now_ms();
         let stored = survey.ledger().cloned().unwrap_or(Ledger { created_ms: now_ms, ..Ledger::default() });
         let current = versioned(&stored, ledger::updated(&stored, &survey.presence, now_ms));

@@ -38,6 +38,7 @@ impl ClusterQuerier {
         };
         let stores = self.all().await;
         let first_ms = if request.newest_first { request.to_ms.saturating_sub(1) } else { request.from_ms };
+        let query_start_ms = LogQuery::new(request.clone(), inner.now_ms()).start_ms;
         let mut lines = Vec::new();
         let (end_ms, unreachable, coverage) = loop {
             let (page, unreachable) = read_page(&stores, &LogQuery::new(request.clone(), inner.now_ms())).await?;
@@ -56,7 +57,7 @@ impl ClusterQuerier {
             events: lines.into_iter().map(to_event).collect(),
             next_ms: end_ms.map(|end_ms| end_ms + u64::from(request.newest_first)),
             unreachable,
-            incomplete_before_ms: self.with_early_removals(request.from_ms, coverage).incomplete_before_ms,
+            incomplete_before_ms: self.with_early_removals(query_start_ms, coverage).incomplete_before_ms,
             ..GetLogEventsReply::default()
         })
     }

@@ -5,6 +5,7 @@
 
 use std::time::{Duration, Instant};
 
+use sluice_model::level;
 use sluice_plan::error::{AdminError, Reason};
 use sluice_proto::{
     admin::{MembersReply, RemoveNodeRequest},
@@ -68,7 +69,9 @@ pub(super) async fn drain_and_remove<R: Replica>(
         async move {
             let outcome = drain(&admin, &call, &node.id, timeout).await?;
             reject_undelivered_reports(&admin, &node.id)?;
+            let unconfirmed = unconfirmed_delivery(&*admin.sessions, &node.id, outcome);
             let mut reply = commit_removal(&admin, &next_step(&call), &node).await?;
+            reply.warnings.extend(unconfirmed);
             if let Some(warning) = outcome.warning(&node.id, timeout) {
                 warn!(node_id = %node.id, ?outcome, "data node was removed before it finished its requests in flight");
                 reply.warnings.insert(0, warning);
@@ -98,6 +101,19 @@ fn reject_undelivered_reports<R: Replica>(admin: &Admin<R>, node_id: &str) -> Re
          repeat the command, or pass --force to discard them"
     );
     Err(AdminError::new(Reason::Members, message))
+}
+
+/// Returns a warning about a drained node whose release stops without reporting its backlog.
+fn unconfirmed_delivery(sessions: &dyn Sessions, node_id: &str, outcome: DrainOutcome) -> Option<Diagnostic> {
+    let line = sessions.nodes().into_iter().find(|line| line.id == node_id)?;
+    if outcome != DrainOutcome::Complete || !(1..level::SIXTH).contains(&line.level) {
+        return None;
+    }
+    let message = format!(
+        "release {} cannot confirm that the node has delivered its metrics and logs, so any backlog from an outage is lost",
+        line.version
+    );
+    Some(warning("not-drained", node_id, message, "after an outage, upgrade such a node before you remove it"))
 }
 
 /// Returns a warning if the last report of a data node had asynchronous events, which exist only on its disk.

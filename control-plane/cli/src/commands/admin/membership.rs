@@ -3,7 +3,9 @@
 use std::time::Duration;
 
 use serde_json::json;
-use sluice_proto::admin::{DemoteRequest, MembersReply, PromoteRequest, RemoveNodeRequest, TransferLeaderRequest};
+use sluice_proto::admin::{
+    DemoteRequest, Member, MembersReply, PromoteRequest, RemoveNodeRequest, TransferLeaderRequest,
+};
 use sluice_rpc::admin::cluster_client::ClusterClient;
 
 use crate::{
@@ -66,9 +68,30 @@ pub(crate) async fn remove_control_node(
     session.consent(consent, &format!("permanently remove control node {node} from the cluster"))?;
     let message = RemoveNodeRequest { node, role: Some(Role::Control.name()), ..RemoveNodeRequest::default() };
     // Without a leader, fail after `--timeout`. Copying the node's metrics and logs can take much longer.
-    cluster_status(session).await.map_err(with_quorum_hint)?;
+    let status = cluster_status(session).await.map_err(with_quorum_hint)?;
+    reject_removal_during_upgrade(&status.members, &message.node)?;
     session.output.note(&format!("copying the metrics and logs of control node {} before its removal", message.node));
     remove(session, message, 2 * DRAIN_WAIT_MAX).await
+}
+
+/// Fails if `node` is running, and an upgrade still has a leader that would remove it without copying its metrics and logs.
+fn reject_removal_during_upgrade(members: &[Member], node: &str) -> Result<(), CliError> {
+    let is_early = |member: &Member| (1..=5).any(|minor| member.version.starts_with(&format!("0.{minor}.")));
+    let has_early_leader = members.iter().any(|member| member.state == "leader" && is_early(member));
+    let is_upgrading = members.iter().any(|member| !member.version.is_empty() && !is_early(member));
+    let is_named = |member: &Member| {
+        [&member.node_id, &member.raft_id.to_string(), &member.peer_address, &member.public_address]
+            .iter()
+            .any(|name| *name == node)
+    };
+    let is_running = members.iter().any(|member| is_named(member) && member.state != "down");
+    if !(has_early_leader && is_upgrading && is_running) {
+        return Ok(());
+    }
+    Err(CliError::failed(format!(
+        "control node {node} was not removed, because the leader runs an older release that cannot copy its metrics and logs; \
+         upgrade each control node in place first, or stop the node and remove it without a copy"
+    )))
 }
 
 /// Drains a data node and removes it permanently, after confirmation.
@@ -177,5 +200,25 @@ mod tests {
             MembersReply { role: "data".into(), node_id: "d1".into(), state: "removed".into(), ..Default::default() };
         assert_eq!(summary("removed", &reply), "data node d1");
         assert_eq!(summary("removed", &MembersReply { unchanged: true, ..reply }), "data node d1 (unchanged)");
+    }
+
+    #[test]
+    fn a_running_node_is_not_removed_by_the_old_leader_of_an_upgrade() {
+        for (leader, other, state, is_allowed) in [
+            ("0.5.0", "0.6.0", "voter", false),
+            ("0.5.0", "0.6.0", "down", true),
+            ("0.5.0", "0.5.0", "voter", true),
+            ("0.6.0", "0.5.0", "voter", true),
+            ("0.10.0", "0.10.0", "voter", true),
+        ] {
+            let member = |raft_id, version: &str, state: &str| Member {
+                raft_id,
+                version: version.into(),
+                state: state.into(),
+                ..Member::default()
+            };
+            let members = [member(1, leader, "leader"), member(2, other, state)];
+            assert_eq!(reject_removal_during_upgrade(&members, "2").is_ok(), is_allowed, "{leader} {other} {state}");
+        }
     }
 }
