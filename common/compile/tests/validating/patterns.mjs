@@ -53,6 +53,21 @@ function compile(pattern, flags) {
   }
 }
 
+// Tries each code point as the start, as ECMA-262 does. V8's own search also starts within a surrogate pair, and Node.js 26 finds no
+// match of /[^Z]$/u in an emoji.
+function matchesInUnicodeMode(pattern, input) {
+  const sticky = new RegExp(pattern, "uy");
+  let start = 0;
+  for (const character of [...input, ""]) {
+    sticky.lastIndex = start;
+    if (sticky.test(input)) {
+      return true;
+    }
+    start += character.length;
+  }
+  return false;
+}
+
 // One character per input: 1 matches, 0 does not, - is not compared. Null: invalid in both modes.
 // Undefined: Node.js has no mode for the pattern, because it mixes Unicode mode with the syntax of Annex B.
 function results(pattern) {
@@ -65,8 +80,7 @@ function results(pattern) {
     return row((input) => Number(plain.test(input)));
   }
   if (unicode) {
-    // V8 tries assertions between the halves of a surrogate pair, which ECMA-262 does not.
-    return row((input) => (pattern.includes("\\B") && isAstral(input) ? "-" : Number(unicode.test(input))));
+    return row((input) => Number(matchesInUnicodeMode(pattern, input)));
   }
   if (needsUnicode || isAstral(pattern) || withoutPairs !== pattern) {
     return undefined;
