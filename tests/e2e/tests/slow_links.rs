@@ -82,6 +82,8 @@ async fn a_leader_on_an_unusable_link_is_replaced_and_reported() {
     assert!(log(&cluster, slow).contains("stepped down as the leader"));
     drop(cli.json(&["key", "create", "after"]));
 
+    // A follower's connection to the new leader may be one of the delayed ones, and this call also waits for the slow node.
+    let cli = cli_at(&cluster, leader);
     let problem = eventually("the link is reported", || async {
         link_problems(&cli).into_iter().find(|problem| problem["code"] == "slow-link").ok_or("no such problem")
     })
