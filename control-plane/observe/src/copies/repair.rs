@@ -68,6 +68,8 @@ type Handovers = BTreeMap<String, Option<(Handover, Instant)>>;
 
 /// The leader's repair state between polls.
 struct Progress {
+    /// Whether this leader has yet to write the ledger.
+    is_new_leader: bool,
     /// Since when each of the ledger's stores has been absent, by its ID.
     absent_since: BTreeMap<u64, Instant>,
     consolidated_at: Instant,
@@ -79,7 +81,13 @@ impl Progress {
     fn new() -> Self {
         // The previous leader may have been about to consolidate.
         let consolidated_at = Instant::now().checked_sub(CONSOLIDATION_INTERVAL).unwrap_or_else(Instant::now);
-        Self { absent_since: BTreeMap::new(), consolidated_at, failures: 0, failed_at: Instant::now() }
+        Self {
+            is_new_leader: true,
+            absent_since: BTreeMap::new(),
+            consolidated_at,
+            failures: 0,
+            failed_at: Instant::now(),
+        }
     }
 }
 
@@ -161,8 +169,12 @@ impl CopyRepair {
         }
         let now_ms = members.now_ms();
         let stored = survey.ledger().cloned().unwrap_or(Ledger { created_ms: now_ms, ..Ledger::default() });
-        let current = versioned(&stored, ledger::updated(&stored, &survey.presence, now_ms));
+        let mut updated = ledger::updated(&stored, &survey.presence, now_ms);
+        // Nobody records an absence while there is no leader, and a data node that stopped meanwhile cannot send its second copy.
+        updated.has_had_absence |= progress.is_new_leader && survey.presence.members.len() > 1;
+        let current = versioned(&stored, updated);
         survey.publish(&current, members.cluster_id()).await?;
+        progress.is_new_leader = false;
         if current.lost_before_ms != stored.lost_before_ms {
             warn!("some metrics and logs may have lost all their copies; queries of the time until now report that");
         }

@@ -9,7 +9,7 @@ use sluice_proto::{
 };
 use sluice_rpc::telemetry::telemetry_server::Telemetry as _;
 use tempfile::TempDir;
-use tokio::time::Instant;
+use tokio::time::{Instant, timeout};
 use tonic::{Request, Status};
 
 use super::{CopyRepair, Handover, Members, pass::COPIED_BYTES_PER_SECOND};
@@ -170,4 +170,15 @@ async fn a_handover_fails_if_the_remaining_disk_is_full() {
     let stores = Stores::open(&[0, u64::MAX]);
     stores.report(0, [frame(1, 1, 0)]).await.unwrap();
     assert_eq!(stores.hand_over().await, Handover::Failed("the disk of control node n1 is nearly full".to_owned()));
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_new_leader_copies_what_only_one_store_received_before_its_election() {
+    let stores = Stores::open(&[0, 0]);
+    let lead = || timeout(Duration::from_secs(5), CopyRepair::default().run(stores.clone()));
+    lead().await.expect_err("the repair never ends");
+    stores.report(0, [frame(1, 1, 0), Kind::Lines(lines(1))]).await.unwrap();
+    lead().await.expect_err("the repair never ends");
+    assert_eq!(stores.requests_in(1, 110_000).await, 1);
+    assert_eq!(stores.lines_in(1, Log::Access).await, 1);
 }
