@@ -162,7 +162,7 @@ impl Upload {
         loop {
             self.waits_for_client = false;
             let filled = self.poll_fill(cx).map_err(UploadError::Client)?;
-            if self.has_bytes() {
+            if self.has_bytes() && !self.awaits_end() {
                 ready!(self.poll_write_some(cx, io)).map_err(UploadError::Backend)?;
                 continue;
             }
@@ -181,9 +181,19 @@ impl Upload {
         self.sent < self.wire.len() || !self.piece.is_empty()
     }
 
+    /// Returns whether the declared length has been read, but not the body's end. An HTTP/2 client can still send more, which makes its
+    /// request malformed (RFC 9113, section 8.1.1), so the backend must not get the last byte yet.
+    fn awaits_end(&self) -> bool {
+        self.framing == Framing::Length { left: 0 } && !self.body_ended
+    }
+
+    fn has_room(&self) -> bool {
+        self.piece.is_empty() && self.wire.len() - self.sent <= COPIED_PIECE_BYTES_MAX
+    }
+
     /// Reads body chunks until the write buffer is full. Returns `Pending` if the client has no data ready.
     fn poll_fill(&mut self, cx: &mut Context<'_>) -> Poll<Result<(), Fault>> {
-        while !self.body_ended && self.piece.is_empty() && self.wire.len() - self.sent <= COPIED_PIECE_BYTES_MAX {
+        while self.awaits_end() || (!self.body_ended && self.has_room()) {
             if self.chunk_open {
                 self.chunk_open = false;
                 self.wire.extend_from_slice(b"\r\n");

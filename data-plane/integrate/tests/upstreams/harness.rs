@@ -282,3 +282,22 @@ pub(crate) async fn client_body(framing: &str) -> (Incoming, DuplexStream) {
     client.write_all(format!("POST / HTTP/1.1\r\nhost: x\r\n{framing}\r\n\r\n").as_bytes()).await.unwrap();
     (body.await.unwrap(), client)
 }
+
+/// Like [`client_body`], for an HTTP/2 request that declares this `Content-Length`.
+pub(crate) async fn http2_client_body(length: usize) -> (Incoming, h2::SendStream<bytes::Bytes>) {
+    let (client, server) = tokio::io::duplex(1024 * 1024);
+    let (found, mut bodies) = tokio::sync::mpsc::unbounded_channel();
+    let service = hyper::service::service_fn(move |request: http::Request<Incoming>| {
+        found.send(request.into_body()).unwrap();
+        std::future::pending::<Result<http::Response<String>, std::convert::Infallible>>()
+    });
+    let builder = hyper::server::conn::http2::Builder::new(hyper_util::rt::TokioExecutor::new());
+    tokio::task::spawn_local(builder.serve_connection(TokioIo::new(server), service));
+    let (mut sender, connection) = h2::client::handshake(client).await.unwrap();
+    tokio::task::spawn_local(connection);
+    let request = http::Request::post("http://x/").header("content-length", length).body(()).unwrap();
+    let (response, upload) = sender.send_request(request, false).unwrap();
+    // Without a reader of its response, the stream would be cancelled as soon as `upload` is dropped.
+    tokio::task::spawn_local(response);
+    (bodies.recv().await.unwrap(), upload)
+}

@@ -14,7 +14,8 @@ use tokio::io::AsyncWriteExt as _;
 use tokio::sync::watch;
 
 use crate::harness::{
-    Backend, NoValues, call, client_body, now, on_a_core, passing_time, proxy, text, until, upstreams,
+    Backend, NoValues, call, client_body, http2_client_body, now, on_a_core, passing_time, proxy, text, until,
+    upstreams,
 };
 
 const OK: &str = "HTTP/1.1 200 OK\r\nContent-Length: 2\r\n\r\nhi";
@@ -229,6 +230,38 @@ fn a_client_disconnect_aborts_the_upload() {
             let body = RequestBody::stream(incoming, 10, None).unwrap();
             let (response, ()) = tokio::join!(call(&upstreams, &proxy, Method::POST, body), serve);
             assert_eq!(response.unwrap_err().kind, FaultKind::ClientGone, "{framing}");
+        }
+    });
+}
+
+#[test]
+fn a_request_is_completed_only_once_an_http2_client_has_ended_it_at_its_length() {
+    on_a_core(async {
+        for (length, excess) in [(0, ""), (0, "x"), (3, ""), (3, "x"), (10_000, ""), (10_000, "x")] {
+            let backend = Backend::start().await;
+            let upstreams = upstreams();
+            let proxy = proxy(backend.port);
+            let (incoming, mut client) = http2_client_body(length).await;
+            let serve = async {
+                let mut peer = backend.accept().await;
+                client.send_data(vec![b'x'; length].into(), false).unwrap();
+                // Lets the gateway forward whatever it is willing to.
+                for _ in 0..100 {
+                    tokio::task::yield_now().await;
+                }
+                client.send_data(excess.into(), true).unwrap();
+                if excess.is_empty() {
+                    peer.head().await;
+                    peer.bytes(length).await;
+                    return peer.send(OK).await;
+                }
+                let received = String::from_utf8(peer.closed().await).unwrap();
+                let is_complete = received.split_once("\r\n\r\n").is_some_and(|(_, body)| body.len() == length);
+                assert!(!is_complete, "RFC 9113, 8.1.1: a malformed request of {length} bytes was forwarded");
+            };
+            let body = RequestBody::multiplexed(incoming, 20_000, None).unwrap();
+            let (response, ()) = tokio::join!(call(&upstreams, &proxy, Method::POST, body), serve);
+            assert_eq!(response.is_ok(), excess.is_empty(), "{length}");
         }
     });
 }
