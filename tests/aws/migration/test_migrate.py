@@ -130,6 +130,9 @@ def test_copies_what_each_stage_serves_and_follows_changes(cluster, apigateway, 
     assert migrate(cluster, proxy.url)[0] == dict.fromkeys(copied, "unchanged")
     assert revision(cluster) == before + 1
 
+    aws.update_stage(**ids, stageName="prod", patchOperations=[patch("replace", "/description", "only the stage")])
+    assert migrate(cluster, proxy.url)[0] == dict.fromkeys(copied, "unchanged") | {f"{api_id}/prod": "changed"}
+
     aws.create_deployment(**ids, stageName="prod", variables={"v": "3"})
     aws.update_api_key(apiKey=disabled["id"], patchOperations=[patch("replace", "/enabled", "true")])
     aws.delete_api_key(apiKey=enabled["id"])

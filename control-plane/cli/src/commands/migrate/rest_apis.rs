@@ -39,7 +39,7 @@ async fn copy_api(
     // AWS's default restricts nothing.
     api.security_policy.take_if(|policy| *policy == "TLS_1_0");
     let mut stages = migration.aws.list(&["restapis", &api.id, "stages"], &[]).await?;
-    let local = LocalApi::read(migration, &api.id, &stages, item).await?;
+    let mut local = LocalApi::read(migration, &api.id, &stages, item).await?;
     // The last import remains as the API's editable definition.
     stages.sort_by_key(|stage| stage["lastUpdatedDate"].as_f64().unwrap_or_default() as i64);
     let mut effects = Vec::new();
@@ -47,7 +47,7 @@ async fn copy_api(
         let name = text(&stage, "stageName").to_owned();
         let mut stage_item = Item::new("Stage", &format!("{}/{name}", api.id), &format!("{}/{name}", api.name));
         stages::copy_referenced(migration, &stage).await?;
-        let result = copy_stage(migration, &api, &local, stage, &mut stage_item).await;
+        let result = copy_stage(migration, &api, &mut local, stage, &mut stage_item).await;
         let result = migration.report.with_trial(&mut stage_item, result);
         if result.is_err() {
             stages::report_outdated(migration.target, &api.id, &name, &mut stage_item).await;
@@ -73,7 +73,7 @@ fn unescaped(policy: String) -> String {
 async fn copy_stage(
     migration: &mut Migration<'_>,
     api: &RestApi,
-    local: &LocalApi,
+    local: &mut LocalApi,
     object: Value,
     item: &mut Item,
 ) -> Result<Effect, CliError> {
@@ -115,6 +115,7 @@ async fn copy_stage(
         operations.push(target.put(Kind::Stage, &[&api.id, &name], document::Kind::Stage(desired)));
     }
     stages::commit(migration, operations, &records, item).await?;
+    local.has_new_definition |= is_new;
     Ok(effect)
 }
 

@@ -37,7 +37,7 @@ async fn copy_api(
 ) -> Result<Effect, CliError> {
     let api_id = text(&object, "apiId").to_owned();
     let mut stages = migration.aws.list(&["v2", "apis", &api_id, "stages"], &[]).await?;
-    let local = LocalApi::read(migration, &api_id, &stages, item).await?;
+    let mut local = LocalApi::read(migration, &api_id, &stages, item).await?;
     if stages.is_empty() {
         return Ok(Effect::Skipped);
     }
@@ -57,7 +57,7 @@ async fn copy_api(
             ))
         } else {
             stages::copy_referenced(migration, &stage).await?;
-            copy_stage(migration, &current, &local, stage, &mut stage_item).await
+            copy_stage(migration, &current, &mut local, stage, &mut stage_item).await
         };
         let result = migration.report.with_trial(&mut stage_item, result);
         if result.is_err() {
@@ -84,7 +84,7 @@ fn serves_current_definition(stage: &Value) -> bool {
 async fn copy_stage(
     migration: &mut Migration<'_>,
     current: &RouteDefinition,
-    local: &LocalApi,
+    local: &mut LocalApi,
     object: Value,
     item: &mut Item,
 ) -> Result<Effect, CliError> {
@@ -159,6 +159,7 @@ async fn copy_stage(
     operations.push(put(document::Kind::Stage(desired), expected_version));
     operations.extend(restoration);
     stages::commit(migration, operations, &[update.record], item).await?;
+    local.has_new_definition |= needs_definition;
     Ok(effect)
 }
 

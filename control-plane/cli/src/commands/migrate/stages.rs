@@ -42,9 +42,12 @@ const INCOMPLETE: &str = "(incomplete)";
 /// Stands for the version of an API while a run imports its definition.
 const IMPORTING: &str = "importing";
 
-/// An API in the cluster before its stages are copied.
+/// An API in the cluster whose stages are being copied.
 pub(super) struct LocalApi {
+    /// Whether it existed before this run.
     pub(super) exists: bool,
+    /// Whether this run has copied a definition with one of the stages.
+    pub(super) has_new_definition: bool,
     /// Whether the definition has changes of this cluster that must not be replaced.
     is_protected: bool,
 }
@@ -73,6 +76,7 @@ impl LocalApi {
         }
         Ok(Self {
             exists: target.find(Kind::RestApi, &[api_id]).await?.is_some(),
+            has_new_definition: false,
             is_protected: !migration.overwrite && has_local_definition(migration, api_id).await?,
         })
     }
@@ -93,7 +97,11 @@ impl LocalApi {
     pub(super) fn effect(&self, stages: &[Effect]) -> Effect {
         let any = |effects: &[Effect]| stages.iter().any(|effect| effects.contains(effect));
         if any(&[Effect::Created, Effect::Changed]) {
-            if self.exists { Effect::Changed } else { Effect::Created }
+            match (self.exists, self.has_new_definition) {
+                (false, _) => Effect::Created,
+                (true, true) => Effect::Changed,
+                (true, false) => Effect::Unchanged,
+            }
         } else {
             [Effect::Unchanged, Effect::Failed].into_iter().find(|effect| any(&[*effect])).unwrap_or(Effect::Skipped)
         }
