@@ -10,7 +10,9 @@ cd "$(dirname "$0")/.."
 sluice_install_packages
 sluice_rocksdb
 sluice_cargo_install cargo-semver-checks 0.51.0
-read -r version commit < <(tail -n 1 tests/data/releases.txt)
+current_version=$(sed -n '0,/^version = /s/^version = "\(.*\)"$/\1/p' Cargo.toml)
+# A frozen release is in the list too, and must be compared with its predecessor.
+read -r version commit < <(awk -v current="$current_version" '$1 != current' tests/data/releases.txt | tail -n 1)
 
 # Writes the interfaces of the workspace in the current directory to the directory $1, one JSON file per library.
 # cargo-semver-checks can do this too, but it builds each crate's dependencies separately.
