@@ -45,8 +45,10 @@ impl Release {
     pub const V0_4: Self = Self { version: "0.4.0", level: 4 };
     /// Release 0.5.0.
     pub const V0_5: Self = Self { version: "0.5.0", level: 5 };
+    /// Release 0.6.0.
+    pub const V0_6: Self = Self { version: "0.6.0", level: 6 };
     /// Every release, oldest first.
-    pub const ALL: &[Self] = &[Self::V0_1, Self::V0_2, Self::V0_3, Self::V0_4, Self::V0_5];
+    pub const ALL: &[Self] = &[Self::V0_1, Self::V0_2, Self::V0_3, Self::V0_4, Self::V0_5, Self::V0_6];
 
     /// Returns the path of a file in the release's fixture directory.
     #[must_use]
