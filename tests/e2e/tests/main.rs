@@ -73,6 +73,7 @@ mod released_data;
 mod released_interfaces;
 mod released_level_4;
 mod released_level_5;
+mod released_level_6;
 mod released_upgrade;
 mod reporting;
 mod restored_usage;
