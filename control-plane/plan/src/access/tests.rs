@@ -181,6 +181,44 @@ fn a_counted_rule_group_does_not_replace_a_blocking_rule() {
 }
 
 #[test]
+fn the_warning_about_a_web_acl_has_another_id_if_it_is_weakened_further() {
+    let statement = json!({"GeoMatchStatement": {"CountryCodes": ["AQ"]}});
+    let block = json!([{"Name": "block", "Priority": 1, "Statement": statement, "Action": {"Block": {}}}]);
+    let acl =
+        |action: &str, rules: &Value| object("WebAcl", "edge", &json!({"defaultAction": {action: {}}, "rules": rules}));
+    let id = |rules: &Value| {
+        let cluster = new_cluster();
+        let protected = with_settings(json!({"stages": {"prod": {"deploy": true, "webAclArn": "edge"}}}));
+        apply(&cluster, vec![acl("Block", &block), protected]);
+        apply(&cluster, vec![acl("Allow", rules)])[0].id()
+    };
+    assert_eq!(id(&block), id(&block));
+    assert_ne!(id(&block), id(&json!([])));
+}
+
+#[test]
+fn a_lambda_authorizer_warns_if_its_results_are_cached_for_longer() {
+    let with_ttl = |ttl: Option<i32>| {
+        let function = "arn:aws:lambda:us-east-1:000000000000:function:login";
+        let authorizer = json!({
+            "type": "TOKEN",
+            "authorizerUri": format!("arn:aws:apigateway:us-east-1:lambda:path/2015-03-31/functions/{function}/invocations"),
+            "identitySource": "method.request.header.Authorization",
+        });
+        let authorizer = merged(authorizer, ttl.map_or(json!({}), |ttl| json!({"authorizerResultTtlInSeconds": ttl})));
+        let route = json!({"authorizationType": "CUSTOM", "authorizer": "login"});
+        api(json!({"GET /pets": route}), json!({"authorizers": {"login": authorizer}}))
+    };
+    for (old, new, is_longer) in
+        [(Some(60), Some(61), true), (Some(0), None, true), (Some(60), Some(0), false), (None, Some(300), false)]
+    {
+        let function = object("Function", "login", &json!({"endpoint": "http://192.0.2.1"}));
+        let found = warnings([function, with_ttl(old)], [with_ttl(new)]).concat();
+        assert_eq!(found.contains("edits the cache TTL of authorizer login"), is_longer, "{old:?} {new:?}");
+    }
+}
+
+#[test]
 fn a_url_authorizer_warns_if_it_may_admit_more() {
     let with_url = |url: &str, headers: &[&str], ttl: i32| {
         let authorizer = json!({
