@@ -8,6 +8,7 @@ from pathlib import Path
 import pytest
 from fleet_support import Fleet, log, readiness, stop, use_programs
 from harness import SLUICE, eventually
+from rotation_support import node_id
 
 pytestmark = pytest.mark.slow
 CURRENT = Path(SLUICE).parent
@@ -75,3 +76,11 @@ def test_an_upgrade_and_a_rollback_of_a_data_node_count_its_backlog_once(stack, 
         assert (sum(item["Count"] for item in metrics["items"]), metrics["missingFrames"]) == (20, 0)
 
     eventually(is_counted, timeout=60)
+
+
+def test_the_removal_of_an_older_data_node_warns_that_its_backlog_is_unknown(stack, tmp_path, released):
+    fleet = Fleet(stack, tmp_path, "--max-feature-level=5")
+    for programs in (released, CURRENT):
+        node = use_programs(fleet.data_node(token=fleet.create_token("data")), programs).start().wait_until_ready()
+        warnings = fleet.cli("node", "remove", node_id(node), "--yes").get("warnings", [])
+        assert any("cannot confirm" in warning["message"] for warning in warnings) == (programs == released), warnings
