@@ -132,6 +132,7 @@ impl DataNode {
             Some((running.follower.take()?, running.life.clone()))
         });
         let Some((follower, life)) = process else { return Ok(()) };
+        self.activity().record_stopping();
         match life.run(follower.stop()).await {
             Some(()) => self.crash(Crash::Killed),
             None => Ok(()),

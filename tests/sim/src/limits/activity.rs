@@ -11,12 +11,16 @@ pub(crate) struct Activity {
     pub(super) messages: u64,
     /// When a leader last confirmed a usage batch.
     pub(super) committed_at: Option<Instant>,
+    /// When the running process began its graceful stop.
+    stopping_since: Option<Instant>,
     pub(super) exits: Vec<Exit>,
 }
 
 /// The end of a data node's process.
 #[derive(Debug, Clone, Copy)]
 pub(super) struct Exit {
+    /// When the process stopped serving requests. A graceful stop ends the rate limit stream between this time and `at`.
+    pub(super) began_at: Instant,
     pub(super) at: Instant,
     /// The time within which the leader sees the connection close, or `None` for a silent loss.
     pub(super) noticed_after: Option<Duration>,
@@ -31,7 +35,13 @@ impl Activity {
         self.committed_at = Some(Instant::now());
     }
 
+    pub(crate) fn record_stopping(&mut self) {
+        self.stopping_since = Some(Instant::now());
+    }
+
     pub(crate) fn record_exit(&mut self, noticed_after: Option<Duration>) {
-        self.exits.push(Exit { at: Instant::now(), noticed_after });
+        let at = Instant::now();
+        let began_at = self.stopping_since.take().unwrap_or(at);
+        self.exits.push(Exit { began_at, at, noticed_after });
     }
 }

@@ -75,8 +75,8 @@ fn exceptions(client: &RateClient, timeline: &Timeline, from: f64, to: f64) -> f
     // A new leader estimates the level.
     extra += samples.windows(2).filter(|pair| !pair[0].has_leader && pair[1].has_leader).count() as f64;
     // The leader may not know what a data node used before it failed.
-    for (at, _) in timeline.exits.iter().filter(|(at, _)| (from..=to).contains(at)) {
-        let has_lost_leader = timeline.between(*at, at + 3.0).iter().any(|sample| !sample.has_leader);
+    for exit in timeline.exits.iter().filter(|exit| exit.began_at <= to && from <= exit.at) {
+        let has_lost_leader = timeline.between(exit.at, exit.at + 3.0).iter().any(|sample| !sample.has_leader);
         if has_lost_leader || client.policy.isolation == Isolation::Share {
             extra += capacity(client);
         }
@@ -125,7 +125,7 @@ fn valid_client_is_served(client: &RateClient, log: &[Request], timeline: &Timel
         Promise::WithinShare => false,
         Promise::WithinLimit => {
             let is_after_loss =
-                timeline.exits.iter().any(|(at, released)| (*at..=*released).contains(&request.sent_at));
+                timeline.exits.iter().any(|exit| (exit.at..=exit.released_at).contains(&request.sent_at));
             is_after_loss || timeline.between(request.sent_at, request.decided_at).iter().any(Sample::has_outage)
         }
     };

@@ -48,8 +48,17 @@ impl Sample {
 /// The history of a run.
 pub(super) struct Timeline {
     pub(super) samples: Vec<Sample>,
-    /// For each end of a data node's process, its time and the time by which the leader must have released its leases.
-    pub(super) exits: Vec<(f64, f64)>,
+    pub(super) exits: Vec<ExitTimes>,
+}
+
+/// The end of a data node's process, in seconds since the start of the run.
+#[derive(Debug, Clone, Copy)]
+pub(super) struct ExitTimes {
+    /// When the node stopped serving requests.
+    pub(super) began_at: f64,
+    pub(super) at: f64,
+    /// The time by which the leader must have released the node's leases.
+    pub(super) released_at: f64,
 }
 
 impl Timeline {
@@ -104,7 +113,8 @@ impl Timeline {
         }
         let exits = nodes.iter().flat_map(|node| node.activity().exits.clone()).map(|exit| {
             let at = (exit.at - start).as_secs_f64();
-            (at, at + exit.noticed_after.map_or(LEASE_TIME, |delay| delay.as_secs_f64()))
+            let released_at = at + exit.noticed_after.map_or(LEASE_TIME, |delay| delay.as_secs_f64());
+            ExitTimes { began_at: (exit.began_at - start).as_secs_f64(), at, released_at }
         });
         Self { samples, exits: exits.collect() }
     }

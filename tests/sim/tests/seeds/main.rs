@@ -95,6 +95,12 @@ fn a_token_that_arrives_after_its_request_was_rejected_counts_as_delayed() {
     hold(303_288_447..=303_288_447);
 }
 
+/// In this seed, the leader releases the tokens of a stopping node long before its process ends.
+#[test]
+fn the_exception_for_a_stopped_node_applies_from_the_start_of_its_stop() {
+    hold(60_355..=60_355);
+}
+
 #[test]
 #[ignore = "slow tier"]
 fn thousands_of_seeds_hold() {
