@@ -21,7 +21,7 @@ use crate::{
         lease_account::EXCESS_MIN,
         overflow::Overflow,
         pooling::PoolingState,
-        sessions::{Node, Sessions, waits_for_leases},
+        sessions::{Node, Sessions},
         table::AllocationTable,
         totals::Totals,
     },
@@ -235,15 +235,14 @@ impl TokenAllocator {
     }
 
     /// Restores a token count that `node` backed up for the previous leader. A backup can only lower the bucket's count.
+    ///
+    /// This applies after recovery too, which does not wait for a node that has only just started. A node that reconnects repeats a backup
+    /// of this leader, which has no effect once the whole term's refill is added.
     pub fn was(&mut self, now: f64, rule: &ClusterLimit, sessions: &Sessions, node: Node, tokens: f64) {
-        // A node that has already sent its inventory is only repeating a level from this leader.
-        if sessions.is_attached(node) {
-            return;
-        }
         let tokens = tokens.clamp(-rule.burst, rule.burst);
         if self.is_recovering {
             self.backups.restore(now, node, tokens);
-        } else if !waits_for_leases(rule, self.isolation) {
+        } else {
             self.accrue_for_message(now, rule, sessions);
             self.level = self.level.min(tokens + rule.rate * (now - sessions.fence()));
         }

@@ -81,7 +81,7 @@ impl Recovery {
 }
 
 /// Returns whether a new leader must wait until a missing node's lease on this limit has expired.
-pub(crate) fn waits_for_leases(rule: &ClusterLimit, isolation: Isolation) -> bool {
+fn waits_for_leases(rule: &ClusterLimit, isolation: Isolation) -> bool {
     rule.is_leasable() && isolation == Isolation::Closed
 }
 

@@ -428,6 +428,21 @@ mod tests {
     }
 
     #[test]
+    fn the_backup_of_an_unexpected_node_lowers_the_level() {
+        for share_on_isolation in [false, true] {
+            let rule = Some(wire::Rule { rate: 20.0, burst: 100, share_on_isolation });
+            let mut term = TermState::new(0.0, Vec::new());
+            term.tick(0.0);
+            let node = term.join(0.1, "new".to_owned(), "1".to_owned()).unwrap();
+            let backup = Entry { id: KEY.to_le_bytes().to_vec().into(), rule, left: Some(5.0), ..Entry::default() };
+            let ask = Some(wire::Ask { need: 100.0, ..wire::Ask::default() });
+            let request = Entry { left: None, ask, ..backup.clone() };
+            let batch = Batch { entries: vec![backup, request], attached: true, ..Batch::default() };
+            assert_eq!(granted(term.handle_batch(0.125, node, batch)), 7.0, "the backup, and the term's refill");
+        }
+    }
+
+    #[test]
     fn leaving_or_restarting_ends_a_session() {
         let mut term = new_term();
         let a = term.join(0.0, "a".to_owned(), "1".to_owned()).unwrap();
