@@ -101,6 +101,18 @@ fn the_exception_for_a_stopped_node_applies_from_the_start_of_its_stop() {
     hold(60_355..=60_355);
 }
 
+/// In this seed, the leader changes before it has recorded the only data node as serving.
+#[test]
+fn a_new_leader_uses_the_backups_of_a_node_that_it_did_not_expect() {
+    hold(60_687..=60_687);
+}
+
+/// In this seed, a restarted node needs four seconds to resend two saved batches, and then the leader fails.
+#[test]
+fn a_request_gets_its_overdraft_after_waiting_for_saved_batches() {
+    hold(60_642..=60_642);
+}
+
 #[test]
 #[ignore = "slow tier"]
 fn thousands_of_seeds_hold() {

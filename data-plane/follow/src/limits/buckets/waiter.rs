@@ -14,8 +14,9 @@ use crate::limits::ELECTION_MAX;
 
 /// The longest that a request waits for a rate limit token. It is a safety net that outlasts two consecutive calls to the leader.
 const TOKEN_TIMEOUT: Duration = Duration::from_millis((REQUEST_TIMEOUT_MAX * 2.5 * 1e3) as u64);
-/// The longest wait for a quota credit. It is a safety net that outlasts the batch in flight and the one that requests the credit.
-const CREDIT_TIMEOUT: Duration = ELECTION_MAX.saturating_add(Duration::from_millis(500)).saturating_mul(2);
+/// The longest wait for a quota credit. It is a safety net that outlasts the batch that requests the credit, and those before it:
+/// the one in flight, or the two that the previous process saved in an outage.
+const CREDIT_TIMEOUT: Duration = ELECTION_MAX.saturating_add(Duration::from_millis(500)).saturating_mul(3);
 
 /// A request's pending wait for a token or a quota credit. Dropping it cancels the wait.
 #[derive(Debug)]
