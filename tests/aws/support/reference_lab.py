@@ -299,10 +299,13 @@ class Recorder(BaseHTTPRequestHandler):
     def do_POST(self):
         self.rfile.read(int(self.headers.get("Content-Length", 0)))
         self.server.paths.append(self.path)
-        if "ReceiveMessage" in self.headers.get("X-Amz-Target", ""):
+        action = self.headers.get("X-Amz-Target", "")
+        if "ReceiveMessage" in action:
             time.sleep(0.2)
+        # Without an ID, a message counts as undelivered, and its function could not move.
+        body = b'{"MessageId": "1"}' if "SendMessage" in action else b"{}"
         with contextlib.suppress(OSError):
-            self.wfile.write(b"HTTP/1.1 200 OK\r\nConnection: close\r\nContent-Length: 2\r\n\r\n{}")
+            self.wfile.write(b"HTTP/1.1 200 OK\r\nConnection: close\r\nContent-Length: %d\r\n\r\n%s" % (len(body), body))
 
     do_GET = do_POST
 
@@ -362,7 +365,7 @@ class Lab:
         def attempt():
             result = self.admin.call("Teams/Assign", {"team": owner.team or "", "objects": created.objects, **options})
             # An event counts as pending until its data node's next report.
-            assert "pending events" not in result.text
+            assert "pending events" not in result.text, result.text
             return result
 
         return eventually(attempt)
