@@ -261,7 +261,8 @@ def test_other_credentials_do_not_hide_a_lost_one(compare, lost):
         return Reply(200 if all(has(request) for name, has in CREDENTIALS.items() if request.is_old or name != lost) else 403)
 
     route = compare(["/a?t=secret"], respond, headers=HEADERS, status=1 if lost else 0)
-    assert (route["withoutCredentials"], found(route, "without")) == (("different", [(lost,)]) if lost else ("equal", []))
+    # The backend itself reads x-api-key, which hides whether the old gateway requires a key.
+    assert (route["withoutCredentials"], found(route, "without")) == (("different", [(lost,)]) if lost else ("not compared", []))
 
 
 @slow
