@@ -141,7 +141,8 @@ class MiniatureRepository:
         self.log.write_text("")
         for name, fault in faults.items():
             (self.faults / name).write_text(fault)
-        command = ["bash", "tests/run.sh", *arguments]
+        # A background job ignores SIGINT, and its children would inherit that.
+        command = ["env", "--default-signal=INT", "bash", "tests/run.sh", *arguments]
         # In a session of its own, so that the fault `interrupt` reaches no other process.
         options = {"capture_output": True, "text": True, "start_new_session": True, "timeout": 500}
         done = subprocess.run(command, cwd=self.root, env=self.environment, check=False, **options)
