@@ -145,7 +145,9 @@ def test_an_upload_may_take_longer_than_the_integration_timeout(proxies):
 
 
 def test_the_client_gets_an_early_response(proxies, version):
-    assert proxies.agreed(version, "/early", WITH_LENGTH + NO_EXPECT, FILE[:50_000]) == Seen(413, True, {}, digest(b"too large"))
+    # nginx is no reference here: it responds with 502 if uWSGI closes the connection before the upload has been written.
+    through_sluice = curl(proxies.targets["sluice", version], "/early", WITH_LENGTH + NO_EXPECT, FILE[:50_000])
+    assert through_sluice == Seen(413, True, {}, digest(b"too large"))
     assert proxies.agreed(version, "/echo", WITH_LENGTH, b"next") == echoed("POST", b"next")
 
 
