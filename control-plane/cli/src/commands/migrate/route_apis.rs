@@ -2,7 +2,10 @@
 
 use serde_json::{Value, json};
 use sluice_model::protocol::{CONNECT, Protocol};
-use sluice_proto::model::{Kind, Stage, document};
+use sluice_proto::{
+    admin::operation,
+    model::{Kind, Stage, document},
+};
 
 use super::{
     dependencies::Dependencies,
@@ -150,17 +153,25 @@ async fn copy_stage(
         }
     }
     operations.extend(is_new.then(|| put(document::Kind::Deployment(deployment), Some(0))));
-    let mut expected_version = Some(target.version(Kind::Stage, &[api_id, &desired.stage_name]));
-    if desired.auto_deploy() && existing.is_some() {
+    let version = target.version(Kind::Stage, &[api_id, &desired.stage_name]);
+    operations.extend(stage_operations(desired, version, existing.is_some()));
+    operations.extend(restoration);
+    stages::commit(migration, operations, &[update.record], item).await?;
+    local.has_new_definition |= needs_definition;
+    Ok(effect)
+}
+
+/// Returns the operations that write a stage, unless it has changed since `version`.
+fn stage_operations(desired: Stage, version: u64, exists: bool) -> Vec<operation::Kind> {
+    let mut operations = Vec::new();
+    let mut expected_version = Some(version);
+    if desired.auto_deploy() && exists {
         // The deployment of an existing stage can be chosen only while `autoDeploy` is off.
         let manual = Stage { auto_deploy: Some(false), ..desired.clone() };
         operations.push(put(document::Kind::Stage(manual), expected_version.take()));
     }
     operations.push(put(document::Kind::Stage(desired), expected_version));
-    operations.extend(restoration);
-    stages::commit(migration, operations, &[update.record], item).await?;
-    local.has_new_definition |= needs_definition;
-    Ok(effect)
+    operations
 }
 
 /// Returns the definition that a stage serves, as far as AWS exposes it, or `None` if it serves no routes.
