@@ -272,6 +272,15 @@ impl Certified {
         self.control[index].process.take().and_then(|mut process| process.stop())
     }
 
+    /// Returns the process ID of a control node.
+    ///
+    /// # Panics
+    /// When the node is not running.
+    #[must_use]
+    pub fn control_pid(&self, index: usize) -> u32 {
+        self.control[index].process.as_ref().expect("the node is running").pid()
+    }
+
     /// Kills a control node with SIGKILL.
     pub fn kill_control(&mut self, index: usize) {
         if let Some(mut process) = self.control[index].process.take() {

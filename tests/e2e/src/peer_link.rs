@@ -3,6 +3,7 @@
 use std::{
     io,
     net::SocketAddr,
+    process::Command,
     sync::{Arc, Mutex, MutexGuard, PoisonError},
     time::Duration,
 };
@@ -24,8 +25,8 @@ pub struct PeerLink {
 
 #[derive(Debug)]
 struct RoundTrips {
-    /// The round trip of each accepted connection.
-    open: Vec<Duration>,
+    /// The client's address and the round trip of each accepted connection.
+    open: Vec<(SocketAddr, Duration)>,
     /// The round trip of later connections.
     new: Duration,
 }
@@ -50,9 +51,30 @@ impl PeerLink {
         self.delay_open_connections(round_trip);
     }
 
-    /// Sets the round trip of the connections that are open now. Until an election, only the leader has Raft connections to a follower.
+    /// Sets the round trip of the connections that are open now.
     pub fn delay_open_connections(&self, round_trip: Duration) {
-        lock(&self.round_trips).open.fill(round_trip);
+        self.delay_where(|_| true, round_trip);
+    }
+
+    /// Sets the round trip of the connections that the process `pid` has open now.
+    ///
+    /// # Panics
+    /// When `ss` does not start.
+    pub fn delay_connections_from(&self, pid: u32, round_trip: Duration) {
+        let listing = Command::new("ss").args(["-Htnp", "dst", &self.address.to_string()]).output().expect("ss starts");
+        let listing = String::from_utf8_lossy(&listing.stdout);
+        let owner = format!("pid={pid},");
+        let sockets = listing.lines().filter(|line| line.contains(&owner));
+        let addresses: Vec<SocketAddr> = sockets.flat_map(str::split_whitespace).flat_map(str::parse).collect();
+        self.delay_where(|client| addresses.contains(client), round_trip);
+    }
+
+    fn delay_where(&self, is_selected: impl Fn(&SocketAddr) -> bool, round_trip: Duration) {
+        for (client, current) in &mut lock(&self.round_trips).open {
+            if is_selected(client) {
+                *current = round_trip;
+            }
+        }
     }
 }
 
@@ -65,10 +87,10 @@ impl Drop for PeerLink {
 async fn forward(client: TcpStream, to: SocketAddr, round_trips: Arc<Mutex<RoundTrips>>) -> io::Result<()> {
     let index = {
         let RoundTrips { open, new } = &mut *lock(&round_trips);
-        open.push(*new);
+        open.push((client.peer_addr()?, *new));
         open.len() - 1
     };
-    let latency = || lock(&round_trips).open[index] / 2;
+    let latency = || lock(&round_trips).open[index].1 / 2;
     // TCP's handshake is immediate on loopback, but takes a round trip on a real link.
     tokio::time::sleep(latency() * 2).await;
     let server = TcpStream::connect(to).await?;

@@ -69,8 +69,9 @@ async fn a_leader_on_an_unusable_link_is_replaced_and_reported() {
     let (cluster, links) = start(Duration::ZERO).await;
     let slow = cluster.leader().await;
     links[slow].set_round_trip(UNUSABLE);
+    // The followers' connections to each other must stay fast, or no leader could keep its lease.
     for link in &links {
-        link.delay_open_connections(UNUSABLE);
+        link.delay_connections_from(cluster.control_pid(slow), UNUSABLE);
     }
     let cli = cli_at(&cluster, (slow + 1) % 3);
     let leader = eventually("another node is the leader", || async {
@@ -82,8 +83,6 @@ async fn a_leader_on_an_unusable_link_is_replaced_and_reported() {
     assert!(log(&cluster, slow).contains("stepped down as the leader"));
     drop(cli.json(&["key", "create", "after"]));
 
-    // A follower's connection to the new leader may be one of the delayed ones, and this call also waits for the slow node.
-    let cli = cli_at(&cluster, leader);
     let problem = eventually("the link is reported", || async {
         link_problems(&cli).into_iter().find(|problem| problem["code"] == "slow-link").ok_or("no such problem")
     })
@@ -93,7 +92,6 @@ async fn a_leader_on_an_unusable_link_is_replaced_and_reported() {
     assert!(problem["hint"].as_str().unwrap().contains("--raft-election-max"), "{problem}");
     assert!(log(&cluster, leader).contains(WARNING));
 
-    // The followers may have had a connection to each other, which was delayed too.
     for link in &links {
         link.set_round_trip(Duration::ZERO);
     }
