@@ -104,26 +104,36 @@ async fn a_full_disk_allows_only_removals_and_recovers_without_a_restart() {
     .await;
     drop(cluster.cli().json(&["key", "delete", &keys[1], "--yes"]));
 
-    // On a completely full disk, the node deletes its reserve file (the ballast) in order to start.
-    cluster.kill(leader);
-    cluster.volume(leader).fill("more", 0);
-    assert!(cluster.volume(leader).path("ballast").exists(), "there is a ballast to give up");
-    cluster.restart(leader);
-    cluster.ready(leader).await;
-    // Check the log, because the ballast may exist again: opening the databases released their preallocated WAL space.
-    assert!(
-        cluster.log(leader).contains("deleted the placeholder file that reserved emergency disk space"),
-        "{}",
-        cluster.log(leader)
-    );
-    cluster.volume(leader).clear("more");
-    cluster.volume(leader).clear("filler");
+    restart_on_a_full_disk(&mut cluster, leader).await;
     written(&cluster, "at-the-end").await;
 
     let listed = cluster.cli().json(&["key", "list", "--all"]);
     let names: Vec<_> = listed["items"].as_array().unwrap().iter().map(|key| key["name"].as_str().unwrap()).collect();
     assert_eq!(names.len(), 5, "two of four were deleted, three made: {names:?}");
     same_everywhere(&cluster).await;
+}
+
+/// Checks that a node deletes its reserve file (the ballast) in order to start on a completely full disk, and then frees the disk.
+async fn restart_on_a_full_disk(cluster: &mut Cluster, node: usize) {
+    // The running node may have deleted the ballast already: its databases preallocate files, which can use up the little space left.
+    cluster.volume(node).clear("filler");
+    let ballast = cluster.volume(node).path("ballast");
+    eventually("there is a ballast to give up", || async {
+        match std::fs::metadata(&ballast) {
+            Ok(found) if found.len() > 0 => Ok(()),
+            other => Err(other),
+        }
+    })
+    .await;
+    cluster.kill(node);
+    cluster.volume(node).fill("filler", 0);
+    let logged_before = cluster.log(node).len();
+    cluster.restart(node);
+    cluster.ready(node).await;
+    // Check the log, because the ballast may exist again: opening the databases released their preallocated WAL space.
+    let log = cluster.log(node).split_off(logged_before);
+    assert!(log.contains("deleted the placeholder file that reserved emergency disk space"), "{log}");
+    cluster.volume(node).clear("filler");
 }
 
 /// Creates an API key, retrying until the cluster notices that there is enough disk space.
