@@ -101,11 +101,9 @@ impl LeaseAccount {
         self.has_exceeded |= excess > EXCESS_MIN;
         let surplus = self.surplus_until(now, report.heard);
         let expired = surplus.min(unused);
-        // A delayed report leaves old refill unsettled. Its surplus must stay non-refundable for the report that settles it.
+        // The refill that stays unsettled can be old. Its surplus must stay non-refundable for the report that settles it.
         let refundable = self.unsettled - self.surplus_before;
-        if unreported > self.lease.rate * 2.0 * REPORT_INTERVAL {
-            self.surplus_before += (surplus - expired).min(refundable).max(0.0);
-        }
+        self.surplus_before += (surplus - expired).min(refundable).max(0.0);
         // No session outlasts this silence. The limit also covers a `heard` from the previous leader's clock.
         let earliest = now - LEASE_DURATION - STREAM_GRACE_PERIOD;
         let start = self.covered_until.replace(report.heard.min(now)).map_or(earliest, |start| start.max(earliest));
@@ -164,4 +162,45 @@ fn unreported_time(now: f64, report: &Report) -> f64 {
     let age = now - report.heard;
     let included = if report.rate_since_word > 0.0 { report.dripped_since_word / report.rate_since_word } else { 0.0 };
     (age - included).max(REPORT_INTERVAL).min(age)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    const LEASE: Lease = Lease { rate: 10.0, cap: 3.5 };
+
+    fn report(dripped: f64, heard: f64) -> Report {
+        Report {
+            demand: 10.0,
+            tokens: 0.0,
+            back: 0.0,
+            spent: 0.0,
+            lease: LEASE,
+            lease_seen: 1,
+            granted_seen: 0.0,
+            dripped,
+            dripped_since_word: 0.0,
+            rate_since_word: LEASE.rate,
+            is_cut_off: false,
+            heard,
+        }
+    }
+
+    #[test]
+    fn refill_that_overflowed_is_never_refunded() {
+        // The age of the last message that each report has heard: a token request makes it short, and a stall makes it long.
+        for ages in [[0.1, 0.1, 0.0], [0.1, 0.05, 0.0], [0.1, 0.2, 0.0], [0.05, 0.1, 0.05]] {
+            let mut account = LeaseAccount::new(0.0).adopt(&report(0.0, 0.0));
+            let mut refunded = 0.0;
+            for (index, age) in (0..).zip(ages) {
+                let now = f64::from(index + 1) * REPORT_INTERVAL;
+                // The bucket is full and the lease is idle in the first interval. Then the node uses its whole lease.
+                let surplus = if index == 0 { 1.0 } else { 0.0 };
+                account.accrue(now, REPORT_INTERVAL, surplus);
+                refunded += account.settle(now, &report(f64::from(index), now - age)).unused;
+            }
+            assert!(refunded < SETTLED, "{refunded} tokens after reports with the ages {ages:?}");
+        }
+    }
 }

@@ -113,6 +113,12 @@ fn a_request_gets_its_overdraft_after_waiting_for_saved_batches() {
     hold(60_642..=60_642);
 }
 
+/// In this seed, a burst starts just after a report of a lease that was idle while the bucket was full.
+#[test]
+fn refill_that_a_full_bucket_discarded_is_not_refunded_during_a_burst() {
+    hold(585_108_959..=585_108_959);
+}
+
 #[test]
 #[ignore = "slow tier"]
 fn thousands_of_seeds_hold() {
