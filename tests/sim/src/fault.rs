@@ -73,6 +73,8 @@ pub enum Fault {
     Remove,
     /// An operator restores the current configuration. Use it with [`Target::Leader`].
     Restore,
+    /// An operator transfers the leadership to another control node. Use it with [`Target::Leader`].
+    HandOver,
 }
 
 /// Starts a fault that ends at the time `until`.
@@ -142,6 +144,11 @@ async fn affect(world: World, controls: Vec<Arc<Control>>, party: Party, fault: 
             }
         }
         Fault::Restore => fleet::restore(&world).await,
+        Fault::HandOver => {
+            if let Some(successor) = controls.iter().find(|other| Party::Control(other.raft_id()) != party) {
+                trouble::transfer(&world, successor).await;
+            }
+        }
         Fault::Pause => network.stall(party, until),
         Fault::Stalls { ms, gap_ms } => {
             while Instant::now() < until {

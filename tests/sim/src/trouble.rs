@@ -127,7 +127,7 @@ impl Trouble {
                     let _ = running.core.trigger().snapshot().await;
                 }
             }
-            Kind::Transfer => self.transfer(&control).await,
+            Kind::Transfer => transfer(&self.world, &control).await,
             Kind::Join => self.join(),
             Kind::CrashData => briefly(data_node, crash()),
             Kind::CutData => self.cut_data(),
@@ -233,17 +233,6 @@ impl Trouble {
         control.set_clock(by);
     }
 
-    async fn transfer(&self, to: &Control) {
-        let leads = self.world.running().into_iter().find(|running| running.leadership.borrow().this);
-        let Some(leader) = leads else { return };
-        let is_voter = metrics_of(&leader.core).membership_config.voter_ids().any(|id| id == to.raft_id());
-        if is_voter && leader.raft_id != to.raft_id() {
-            self.saw(format!("c{} is to hand over to c{}", leader.raft_id, to.raft_id()));
-            // This fails only if Raft has stopped, in which case the node is no longer the leader.
-            let _ = leader.core.trigger().transfer_leader(to.raft_id()).await;
-        }
-    }
-
     /// Adds a control node that is not yet a member as a learner.
     fn join(&self) {
         join_late(&self.world, &self.controls);
@@ -282,5 +271,17 @@ pub(crate) fn join_late(world: &World, controls: &[Arc<Control>]) {
     if let Some(late) = late.filter(|_| metrics.state == ServerState::Leader) {
         world.saw(&Event::Trouble(format!("c{late} joins")));
         tokio::spawn(async move { leader.core.add_learner(late, node(late), false).await });
+    }
+}
+
+/// Asks the leader to hand over to `to`, if that is another voter.
+pub(crate) async fn transfer(world: &World, to: &Control) {
+    let leads = world.running().into_iter().find(|running| running.leadership.borrow().this);
+    let Some(leader) = leads else { return };
+    let is_voter = metrics_of(&leader.core).membership_config.voter_ids().any(|id| id == to.raft_id());
+    if is_voter && leader.raft_id != to.raft_id() {
+        world.saw(&Event::Trouble(format!("c{} is to hand over to c{}", leader.raft_id, to.raft_id())));
+        // This fails only if Raft has stopped, in which case the node is no longer the leader.
+        let _ = leader.core.trigger().transfer_leader(to.raft_id()).await;
     }
 }
