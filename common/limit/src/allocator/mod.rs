@@ -17,7 +17,7 @@ mod totals;
 use crate::{
     allocator::{
         allocation::Allocation,
-        backups::BackupNodes,
+        backups::{BackupNodes, assumed_tokens},
         lease_account::EXCESS_MIN,
         overflow::Overflow,
         pooling::PoolingState,
@@ -244,13 +244,18 @@ impl TokenAllocator {
             self.backups.restore(now, node, tokens);
         } else {
             self.accrue_for_message(now, rule, sessions);
-            self.level = self.level.min(tokens + rule.rate * (now - sessions.fence()));
+            let refill = rule.rate * (now - sessions.fence());
+            self.level = self.level.min(assumed_tokens(rule, self.isolation, tokens) + refill);
         }
     }
 
     /// Returns the bucket's token count, and the data nodes that need a new backup of it.
     pub fn remind(&mut self, now: f64, rule: &ClusterLimit, sessions: &Sessions) -> (f64, impl Iterator<Item = Node>) {
-        let nodes = if self.is_recovering { [None; 2] } else { self.backups.refresh(now, rule, sessions, self.level) };
+        let nodes = if self.is_recovering {
+            [None; 2]
+        } else {
+            self.backups.refresh(now, rule, self.isolation, sessions, self.level)
+        };
         (self.level, nodes.into_iter().flatten())
     }
 
@@ -300,7 +305,7 @@ impl TokenAllocator {
         let Some(recovered) = sessions.recovered(rule, self.isolation) else { return false };
         let held = self.sum().held;
         self.level += rule.rate * (now - sessions.fence());
-        let left = self.backups.tokens() + self.level;
+        let left = assumed_tokens(rule, self.isolation, self.backups.tokens()) + self.level;
         self.level = if recovered.is_known(rule, self.isolation) {
             let spent: f64 = self.allocations.iter().map(Allocation::spent).sum();
             self.level.max(rule.burst - spent * recovered.spent_scale - held)

@@ -429,7 +429,8 @@ mod tests {
 
     #[test]
     fn the_backup_of_an_unexpected_node_lowers_the_level() {
-        for share_on_isolation in [false, true] {
+        // The term's refill is 2.5 tokens. A closed bucket may have drifted by more than the backup's 5.
+        for (share_on_isolation, expected) in [(false, 2.0), (true, 7.0)] {
             let rule = Some(wire::Rule { rate: 20.0, burst: 100, share_on_isolation });
             let mut term = TermState::new(0.0, Vec::new());
             term.tick(0.0);
@@ -438,7 +439,7 @@ mod tests {
             let ask = Some(wire::Ask { need: 100.0, ..wire::Ask::default() });
             let request = Entry { left: None, ask, ..backup.clone() };
             let batch = Batch { entries: vec![backup, request], attached: true, ..Batch::default() };
-            assert_eq!(granted(term.handle_batch(0.125, node, batch)), 7.0, "the backup, and the term's refill");
+            assert_eq!(granted(term.handle_batch(0.125, node, batch)), expected);
         }
     }
 

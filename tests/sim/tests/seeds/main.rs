@@ -119,6 +119,12 @@ fn refill_that_a_full_bucket_discarded_is_not_refunded_during_a_burst() {
     hold(585_108_959..=585_108_959);
 }
 
+/// In this seed, a node restarts, and the leader changes while the bucket is below its backup.
+#[test]
+fn a_new_leader_assumes_that_a_closed_bucket_drifted_below_its_backup() {
+    hold(585_109_819..=585_109_819);
+}
+
 #[test]
 #[ignore = "slow tier"]
 fn thousands_of_seeds_hold() {

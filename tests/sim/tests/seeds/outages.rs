@@ -135,6 +135,20 @@ fn consumption_survives_the_loss_of_a_node_and_the_leader() {
 }
 
 #[test]
+fn a_closed_limit_counts_what_nodes_used_before_a_restart_and_a_later_handover() {
+    let limits = [(20.0, 100), (20.0, 40), (10.0, 10), (100.0, 40), (4.0, 400)];
+    let patterns = [(1.05, Traffic::Surge), (1.05, Traffic::Steady), (2.0, Traffic::Steady)];
+    let clients = limits
+        .into_iter()
+        .flat_map(|(rate, burst)| patterns.map(|(load, traffic)| RateClient::new(rate, burst, load, traffic).closed()));
+    let restarts = (1..=3).fold(Scenario::new(3, 24).with_rates(clients), |scenario, number| {
+        let at = 8.0 + number as f64;
+        scenario.with_fault(at..at + 0.1, Target::Data(number), Fault::Stop)
+    });
+    verify(&restarts.with_fault(15.4..15.5, Target::Leader, Fault::HandOver));
+}
+
+#[test]
 fn an_idle_bucket_leaves_no_state() {
     let limits = [(5.0, 10, 2.0), (100.0, 200, 0.8), (100.0, 50, 2.0)];
     let clients = limits.map(|(rate, burst, load)| RateClient::new(rate, burst, load, Traffic::Until(12_000)));
