@@ -14,6 +14,7 @@ from lambda_support import (
     definition,
     deploy,
     expect,
+    unique,
 )
 from migrate_support import Source, run
 
@@ -117,12 +118,14 @@ def test_a_serving_stage_is_not_updated_to_a_function_that_cannot_start(pair):
 def test_a_member_replaces_a_function_whose_start_needs_the_clusters_endpoint(cluster, production):
     """The process of a replacement must be known to the data node, also if its role changes."""
     member = production.member()
-    member.cli("iam", "role", "create", "worker")
+    # A role with the default name would make the other teams of the shared cluster unable to create functions.
+    role = unique("role")
+    member.cli("iam", "role", "create", role)
     start = "const response = await fetch(`${process.env.AWS_ENDPOINT_URL_LAMBDA}/2015-03-31/functions/absent/invocations`, { method: 'POST' })\n"
     start += "if ((await response.text()).includes('This URL is not valid')) throw new Error('unknown caller')\n"
     with aws_proxy(cluster.endpoint) as proxy:
         source = Source(cluster, proxy)
-        name, arn = source.create("copy")
+        name, arn = source.create("copy", Role=f"arn:aws:iam::000000000000:role/{role}")
         api_id = deploy(source.apis, definition(arn))
         source.migrate(member, api_id)
         source.functions.update_function_configuration(FunctionName=arn, Role="arn:aws:iam::000000000000:role/other")
