@@ -18,7 +18,7 @@ OPENING = {
     *("source of keys", "opened", "authorization type", "another authorizer", "unchecked identity source", "pool without scopes", "looser policy"),
     *("HTTP: more scopes and audiences", "HTTP: issuer", "HTTP: audience", "HTTP: identity source"),
     *("further address", "wider network", "removed condition", "wider resource", "further exception", "policy without IAM", "function without a caller"),
-    *("authorizer's URL", "authorizer's header removed", "URL authorizer removed"),
+    *("authorizer's URL", "authorizer's header removed", "URL authorizer removed", "authorizer caches"),
 }
 
 
