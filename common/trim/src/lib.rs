@@ -41,12 +41,15 @@ pub fn what_is_over() {
     mimalloc::collect(false);
 }
 
-/// Reduces mimalloc's delay before releasing free pages from one second to 50 ms. Call this once at startup.
+/// Makes mimalloc release free pages after 50 ms, and in ranges of 64 KiB. Call this once at startup.
 ///
 /// With the default delay, a node that handled 12,000 new keys per second retained 6 MB of free pages. The shorter delay did not slow
 /// requests.
 pub fn soon() {
     mimalloc::option_set(mimalloc::sys::mi_option_purge_delay, 50);
+    mimalloc::option_set(mimalloc::sys::mi_option_arena_purge_mult, 1);
+    // The default is the 2 MiB of a huge page, even in a process that has disabled those. One live block would retain the whole range.
+    mimalloc::option_set(mimalloc::sys::mi_option_arena_purge_min_size, 64);
 }
 
 /// Limits the C allocator, which a control node uses, to one arena per core. Call this before starting threads.
@@ -95,9 +98,15 @@ mod tests {
 
     #[test]
     fn trimming_releases_freed_memory_and_preserves_live_data() {
-        let live: Vec<Box<[u8]>> = (0..100_u8).map(|byte| vec![byte; 1_000].into()).collect();
+        soon();
         let before = resident();
-        let freed: Vec<Box<[u8]>> = (0..100_000).map(|_| vec![1; 1_000].into()).collect();
+        let mut live: Vec<Box<[u8]>> = Vec::new();
+        let mut freed: Vec<Box<[u8]>> = Vec::new();
+        // Each megabyte has a live block, so no range of a huge page's size becomes free.
+        for byte in 0..100 {
+            live.push(vec![byte; 1_000].into());
+            freed.extend((0..1_000).map(|_| vec![1; 1_000].into()));
+        }
         let full = resident();
         drop(freed);
         ask();
