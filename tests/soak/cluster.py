@@ -2,20 +2,16 @@
 
 import contextlib
 import json
-import random
-import socket
 import ssl
 import subprocess
 import threading
 from dataclasses import dataclass, field
 from http.client import HTTPConnection, HTTPException, HTTPSConnection
 
-from daemons import Node
+from daemons import Node, free_address
 from harness import SLUICE, Response, eventually
 
 TIMEOUT = 15
-# Below the kernel's ephemeral range, so that no outgoing connection takes the port of a node while it is down.
-PORTS = range(10_000, 20_000)
 CONNECTION_ERRORS = (OSError, HTTPException)
 
 
@@ -27,13 +23,6 @@ class Process:
     pid: int
     is_killed: bool = False
     has_exited: threading.Event = field(default_factory=threading.Event)
-
-
-def free_addresses():
-    for port in random.SystemRandom().sample(PORTS, len(PORTS)):
-        with contextlib.suppress(OSError):
-            socket.create_server(("127.0.0.1", port)).close()
-            yield f"127.0.0.1:{port}"
 
 
 def send(connection, method, path, body=None, headers=None):
@@ -91,7 +80,6 @@ class Cluster:
         self.stack, self.directory = stack, directory
         self.ca_file = directory / "control-0/identity/ca.pem"
         self._memory_flags = [] if storage_memory == "default" else [f"--storage-memory={storage_memory}"]
-        self._addresses = free_addresses()
         self.control, self.data = [], []
         for _ in range(3):
             self._add_control_node()
@@ -108,7 +96,7 @@ class Cluster:
         eventually(has_three_voters)
 
     def _create_node(self, name, role, listeners, *flags):
-        addresses = {listener: next(self._addresses) for listener in listeners}
+        addresses = {listener: free_address() for listener in listeners}
         return SoakNode(self.stack, self.directory / name, role, *flags, addresses=addresses)
 
     def _join_flags(self, node):

@@ -1,22 +1,39 @@
 """Control nodes and data nodes as separate processes, which tests can stop and restart."""
 
+import contextlib
+import fcntl
 import json
 import os
 import pathlib
 import socket
 import subprocess
+import tempfile
 
 from harness import SLUICE, eventually, request
 
+# Below the ports that the kernel and `sluice dev --ports auto` assign, so that nothing takes the port of a node while it is down.
+PORTS = range(11_000, 20_000)
+# All test processes take turns at this file, which has the number of ports that they have tried.
+PORT_COUNTER = pathlib.Path(tempfile.gettempdir(), f"sluice-test-ports-{os.getuid()}")
+
+
+def next_port():
+    with open(PORT_COUNTER, "a+") as counter:
+        fcntl.flock(counter, fcntl.LOCK_EX)
+        counter.seek(0)
+        tried = int(counter.read() or 0)
+        counter.truncate(0)
+        counter.write(str(tried + 1))
+    return PORTS[tried % len(PORTS)]
+
 
 def free_address():
-    """Returns a free address that the kernel assigns to no other socket for a minute.
-
-    The port is left in TIME_WAIT, so only a listener that sets SO_REUSEADDR, as the daemons do, can bind it.
-    """
-    with socket.create_server(("127.0.0.1", 0)) as listener, socket.create_connection(listener.getsockname()):
-        listener.accept()[0].close()
-        return f"127.0.0.1:{listener.getsockname()[1]}"
+    """Returns a free address. No test gets it again until every other port has had its turn."""
+    for _ in PORTS:
+        port = next_port()
+        with contextlib.suppress(OSError), socket.create_server(("127.0.0.1", port)):
+            return f"127.0.0.1:{port}"
+    raise RuntimeError(f"no port in {PORTS} is free")
 
 
 class Node:

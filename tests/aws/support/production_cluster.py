@@ -154,7 +154,6 @@ def start_production(directory, outside_url, environment, programs=None, raft_ti
         for machine in machines:
             machine.install(programs)
             stack.callback(machine.power_off)
-        # The first machine binds every port on 127.0.0.1, so no concurrent cluster is given the same one.
         first, ports = machines[0], free_ports()
         (init,) = manual_commands("deploy/docs/operating.md", "sluice init", {"--machine 10.0.0.3": "--control-machine 10.0.0.3", "10.0.0.": "127.0.0."})
         certificate_file, key_file = certificate(directory, f"*.{API_DOMAIN}")
