@@ -68,9 +68,9 @@ def gateway(tmp_path):
         yield Gateway(stack, tmp_path)
 
 
-def count_repairs(gateway):
+def count_repairs(gateway, ending="complete"):
     logs = [node.directory.with_suffix(".log").read_text() for node in gateway.group.nodes]
-    return sum(log.count("the copies of metrics and logs are complete") for log in logs)
+    return sum(log.count(f"the copies of metrics and logs are {ending}") for log in logs)
 
 
 def is_repaired(gateway, before):
@@ -109,6 +109,12 @@ def test_every_reader_reports_the_loss_of_both_copies(gateway):
     gateway.assert_complete()
     gateway.cli("iam", "user", "create", "reader")
     key = gateway.cli("iam", "grant", "create", "--user", "reader", "--role", "admin")
+
+    def knows_every_store():
+        assert count_repairs(gateway, "complete stores=3") > 0
+
+    # The leader learns of a new store at its next survey, up to a second after the node has started.
+    eventually(knows_every_store)
     for node in gateway.group.nodes[1:]:
         node.kill()
         shutil.rmtree(node.directory / "telemetry")
@@ -116,7 +122,10 @@ def test_every_reader_reports_the_loss_of_both_copies(gateway):
         node.start()
 
     def is_reported():
-        assert gateway.metrics()["incompleteBefore"] >= gateway.started * 1000
+        metrics = gateway.metrics()
+        # Two nodes that are still starting would make the result incomplete too.
+        assert metrics["unreachable"] == []
+        assert (metrics["incompleteBefore"] or 0) >= gateway.started * 1000
 
     gateway.group.leader()
     eventually(is_reported)
